@@ -1,4 +1,4 @@
-"""The cache process: reads settings and wires up the real clock."""
+"""Runs the cache for DAX clients as a process, with a second port for its metrics and readiness."""
 
 from __future__ import annotations
 
@@ -23,6 +23,7 @@ _log = logging.getLogger("cache")
 
 async def serve(settings: CacheSettings, stop: asyncio.Event) -> None:
     """Serve until `stop` is set. Raises SettingsError, and OSError when a port is taken."""
+    # `in_image` says that the container image started the process, which relaxes the rules for listening addresses.
     service, registry = (
         CacheService(settings, SystemClock(), in_image=bool(image_start(os.environ))),
         process_registry(),

@@ -1,4 +1,9 @@
-"""One DAX node without its sockets: it answers calls, and has the controls that tests use."""
+"""One DAX node without its sockets: it answers calls, and has the controls that tests use.
+
+Each `DaxConnection` first tries `hit`, which needs no task, and otherwise awaits `answer`. There are two caches in one
+store: one for items, and one for the results of queries and scans. DAX's protocol sends keys without names or types,
+and replaces an item's attribute names with the id of their list. Clients look these up with the Define calls.
+"""
 
 from __future__ import annotations
 
@@ -27,7 +32,7 @@ from trizone.dynamo.errors import ApiError, validation
 
 LARGE_CALL_BYTES = 16 << 10
 LARGE_CALLS_MAX = 8
-"""Further ones wait before they are decoded, since a value of one byte then takes about 200."""
+"""How many large calls run at once. Others wait undecoded, since decoding can turn one byte into about 200."""
 
 _CACHED = frozenset(("GetItem", "Query", "Scan"))
 _LEADER = 1
@@ -56,7 +61,11 @@ class Connection(Protocol):
 
 
 class DaxCache:
-    """Lifetimes and the delay of refreshes follow `now` and `advance`. Permissions and schemas follow `now` alone."""
+    """Dispatches calls to the reads and writes, and counts them.
+
+    `advance` moves the clock by which entries expire and are refreshed. Cached permissions and key schemas follow `now`
+    alone.
+    """
 
     def __init__(
         self,
@@ -122,7 +131,7 @@ class DaxCache:
         await self._writes.close()
 
     def hit(self, session: DaxSession, call: DaxCall) -> bytes | None:
-        """The reply if it needs no waiting. Otherwise `answer` gives it, or the error."""
+        """Return the cached reply, or None if the call must go through `answer`, which also reports any error."""
         if call.operation not in _CACHED or not session.may(call.operation):
             return None
         try:
@@ -134,24 +143,31 @@ class DaxCache:
         return reply
 
     async def answer(self, session: DaxSession, call: DaxCall, node: Callable[[], Announced]) -> bytes:
-        """The reply to a call. Raises ApiError or MalformedError."""
+        """Authorize and run a call, and return the reply. Raises ApiError or WireError.
+
+        `node` returns the address to announce to a client that discovers the cluster's nodes.
+        """
         self._requests[call.operation] += 1
         await session.authorize(call)
         if call.operation == "Endpoints":
             host, address, port, zone = node()
+            # The reply lists this node alone, as the leader, in a map whose keys are the fields' numbers.
             return success([dict(enumerate([1, host, address, port, _LEADER, zone, 1]))])
         try:
             async with taking_turn(self._large_calls) if _size(call.arguments) > LARGE_CALL_BYTES else nullcontext():
                 return await self._methods[call.operation](session, call)
         except ApiError as error:
             if error.type == "ResourceNotFoundException":
+                # A table may have been deleted, so describe each one again before its next use.
                 self._parts.tables.doubt()
             raise
 
     async def _key_schema(self, session: DaxSession, call: DaxCall) -> bytes:
+        """Reply with a table's key schema. `session.told` notes that this connection knows the current one."""
         return success(dict(await self._parts.tables.tell(text_of(call.arguments[0]), session.told)))
 
     async def _id_of_list(self, _session: DaxSession, call: DaxCall) -> bytes:
+        """Store a list of attribute names durably, and reply with its id."""
         names = tuple([expect(name, str) for name in expect(call.arguments[0], list)])
         if len(set(names)) < len(names) or "" in names:
             raise validation("One or more parameter values were invalid: An attribute name is empty or repeated")
@@ -163,7 +179,7 @@ class DaxCache:
 
 
 def _size(value: object) -> int:
-    """Of the byte strings within it, which hold the items and expressions."""
+    """Return the total length of the byte strings within a value, which hold the items and expressions."""
     if isinstance(value, dict | list):
         return sum(map(_size, value.values() if isinstance(value, dict) else value))
     return len(value) if isinstance(value, bytes) else 0

@@ -2,6 +2,10 @@
 
 AWS's JavaScript client waits forever if it uses a connection that was closed while idle, or right after a reply. So
 idle connections stay, and a passing failure that must close one sends no reply.
+
+A DAX client sends a greeting, and then calls, which `Calls` parses. Cache hits are answered at once. Any other call
+runs in `_task`, and the next one waits for it. Calls must be small until the client is *admitted*, which is checked
+when it first sends a large one.
 """
 
 from __future__ import annotations
@@ -23,7 +27,10 @@ from trizone.dynamo.errors import ApiError, internal, validation
 
 CONNECTIONS_MAX = 1024
 BUFFERED_BYTES_MAX = 256 << 20
-"""Of all connections. Beyond it, one that grows past `SMALL_BYTES` is closed, so that small calls go on."""
+"""The limit for all connections together.
+
+Beyond it, one that grows past `SMALL_BYTES` is closed, so that small calls go on.
+"""
 
 SMALL_BYTES = 64 << 10
 STALL_S = 30.0
@@ -34,7 +41,7 @@ _log = logging.getLogger(__name__)
 
 
 class DaxConnection(asyncio.Protocol):
-    """`announce` gives the node for discovery, from the local address of the socket."""
+    """A DAX client's connection. `announce` maps the socket's local address to the node that discovery returns."""
 
     _transport: asyncio.Transport
     _session: DaxSession
@@ -44,6 +51,7 @@ class DaxConnection(asyncio.Protocol):
         self._calls = Calls()
         self._task: asyncio.Task[None] | None = None
         self._timer: asyncio.TimerHandle | None = None
+        # `_charged` is this connection's share of `cache.buffered`.
         self._charged, self._began = 0, cache.now()
         self._is_open = self._is_reading = self._can_write = True
         self._is_lost = self._is_admitted = False
@@ -97,11 +105,13 @@ class DaxConnection(asyncio.Protocol):
         return bool(candidates)
 
     def _work(self) -> None:
+        """Handle the buffered calls until one must wait."""
         try:
             for _ in range(_CALLS_PER_TURN):
                 if self._task or not (self._is_open and self._can_write and self._next()):
                     break
             else:
+                # Yield to other connections: the end of this empty task calls `_work` again.
                 self._task = self._task or self._begin("", asyncio.sleep(0))
         except Exception as error:  # a call without a reply would get the next call's
             self._fail("Malformed", error)
@@ -145,6 +155,7 @@ class DaxConnection(asyncio.Protocol):
         return self._announce(self._transport.get_extra_info("sockname"))
 
     def _begin(self, operation: str, work: Coroutine[Any, Any, None]) -> asyncio.Task[None]:
+        """Start a task whose end resumes `_work`. `operation` labels its errors, and is empty for internal work."""
         task = asyncio.create_task(work)
         task.add_done_callback(lambda _: self._ended(operation, task))
         return task
@@ -156,6 +167,7 @@ class DaxConnection(asyncio.Protocol):
         self._work()
 
     def _fail(self, label: str, error: BaseException) -> None:
+        """Count the error under `label`, and end the connection with it."""
         self._cache.errors[label] += 1
         if isinstance(error, WireError):
             error = validation(f"The cache cannot read the request: {error}")
@@ -199,13 +211,17 @@ class DaxConnection(asyncio.Protocol):
             cache.errors["Overloaded"] += 1
             self._abort()
         is_busy = self._task is not None or not self._can_write
+        # Input should be paused exactly while the connection is busy and has a backlog. If `_is_reading` equals that
+        # condition, it is wrong and must be flipped.
         if self._is_open and self._is_reading == (is_busy and self._calls.unread > SMALL_BYTES):
             self._is_reading = not self._is_reading
             (self._transport.resume_reading if self._is_reading else self._transport.pause_reading)()
+        # The client owes its greeting or the rest of a call, or has yet to read a reply.
         waits = not self._calls.greeted or (not self._task and (held > 0 or not self._is_open))
         self._watch(waits_for_client=waits and not self._is_lost)
 
     def _watch(self, *, waits_for_client: bool) -> None:
+        """Run the timer that aborts a stalled connection only while it is the client's turn."""
         if waits_for_client and not self._timer:
             self._timer = asyncio.get_running_loop().call_later(STALL_S, self._abort)
         elif self._timer and not waits_for_client:

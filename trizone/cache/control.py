@@ -22,14 +22,14 @@ from trizone.errors import AccessError, RefusedError, UnreachableError
 from trizone.toolkit.terminal.text import printable
 
 GREETING: Final = b"trizone-cache-control "
-"""A DAX client's first byte is another one."""
+"""Its first byte differs from that of a DAX client's greeting, which is how the port tells them apart."""
 LINE_BYTES_MAX: Final = 16 << 10
 ADVANCE_S_MAX: Final = 1e9
 TIMEOUT_S: Final = 45.0
 
 
 class CacheCommand(msgspec.Struct):
-    """`seconds` is for "advance"."""
+    """A command. "advance" moves the cache's clock forward by `seconds`."""
 
     name: Literal["flush", "advance", "statistics"]
     seconds: Annotated[float, Meta(ge=0, le=ADVANCE_S_MAX)] = 0.0
@@ -44,7 +44,7 @@ class CacheAnswer(msgspec.Struct):
 
 
 def dax_signature(access_key: str, secret: str, token: str, region: str, now: float) -> Signature:
-    """What a DAX client sends at this time."""
+    """Return the signature that a DAX client would send at `now`: SigV4 of a fixed, empty POST request."""
     date, empty = sigv4.iso(now), hashlib.sha256().hexdigest().encode()
     scope = (date[:8], region, SIGNING_NAME, sigv4.TERMINATOR)
     lines = f"host:{SIGNED_HOST}\nx-amz-date:{date}\n".encode()
@@ -55,7 +55,7 @@ def dax_signature(access_key: str, secret: str, token: str, region: str, now: fl
 
 
 def send_command(host: str, port: int, tls: ssl.SSLContext | None, command: CacheCommand) -> dict[str, Any]:
-    """The statistics after the command. Raises ClientError."""
+    """Send a command, and return the cache's statistics after it. Raises ClientError."""
     url = f"dax{'s' if tls else ''}://{host}:{port}"
     try:
         with contextlib.ExitStack() as stack:

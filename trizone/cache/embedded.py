@@ -1,4 +1,8 @@
-"""The cache of `trizone.Cluster`, which outlives the cluster's resets."""
+"""Builds the DAX cache of `trizone.Cluster`, which keeps running when a test resets the cluster.
+
+DAX's protocol replaces an item's attribute names with the id of their list. The router stores these lists in an
+internal table. A reset deletes that table too, while clients go on using the ids that they have.
+"""
 
 from __future__ import annotations
 
@@ -13,13 +17,14 @@ from trizone.cluster.runtime.clock import SystemClock
 
 
 class _ListKeepingBackend(RouterBackend):
-    """A reset deletes the internal table too, while clients go on using the ids that they have."""
+    """A backend that also keeps every list of names in memory, and loads lists only from there."""
 
     @cached_property
     def _kept(self) -> dict[int, list[str]]:
         return {}
 
     async def store_list(self, list_id: int, names: list[str], /) -> None:
+        # The id is a hash. If other names have it already, the router must refuse the new ones, even after a reset.
         if self._kept.get(list_id, names) != names:
             await super().store_list(list_id, self._kept[list_id])  # so that the router finds the collision
         await super().store_list(list_id, names)
@@ -32,7 +37,7 @@ class _ListKeepingBackend(RouterBackend):
 def embedded_cache(
     region: str, router: str, credentials: tuple[str, str] | None, values: Mapping[str, Any]
 ) -> CacheService:
-    """On a free port, for the router at this host:port."""
+    """Return an unstarted cache on a free port, for the `router` at host:port. `values` are further settings."""
     key, secret = credentials or ("", "")
     settings = CacheSettings(
         region=region,

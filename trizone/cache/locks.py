@@ -18,7 +18,7 @@ K = TypeVar("K", str, tuple[str, bytes])
 
 @asynccontextmanager
 async def taking_turn(*queues: asyncio.Lock | asyncio.Semaphore) -> AsyncIterator[None]:
-    """Hold all of these. Raises ApiError if that takes too long."""
+    """Acquire all these locks in order, and hold them for the block. Raises ApiError if that exceeds `TURN_S`."""
     async with AsyncExitStack() as held:
         try:
             async with asyncio.timeout(TURN_S):
@@ -30,7 +30,7 @@ async def taking_turn(*queues: asyncio.Lock | asyncio.Semaphore) -> AsyncIterato
 
 
 class Locks(Generic[K]):
-    """Everybody takes several locks in the same order, so nobody deadlocks."""
+    """A lock for each key. Several are always taken in sorted order, which prevents deadlocks."""
 
     def __init__(self) -> None:
         self._locks: WeakValueDictionary[K, asyncio.Lock] = WeakValueDictionary()

@@ -1,4 +1,7 @@
-"""The lists of attribute names that items refer to by id. The cluster stores them, and recent ones stay in memory."""
+"""The lists of attribute names that items refer to by id. The cluster stores them, and recent ones stay in memory.
+
+DAX's protocol sends an item as such an id followed by its values. The id is a hash of the names (`list_id`).
+"""
 
 from __future__ import annotations
 
@@ -14,7 +17,10 @@ _OBJECT_SIZE = 64
 
 
 class NameLists:
-    """A client never learns an id before its list is durable, so an id means the same after a restart."""
+    """An LRU cache of the stored lists.
+
+    Callers `keep` a list before a client learns its id, so an id means the same after a restart.
+    """
 
     def __init__(self, backend: Backend) -> None:
         self._backend = backend
@@ -22,7 +28,10 @@ class NameLists:
         self._bytes = 0
 
     async def names(self, wanted: int) -> tuple[str, ...]:
-        """The list of an id. An unknown id is refused, since a guess would store values under wrong names."""
+        """Return the list with this id.
+
+        An unknown id is refused, since a guess would store values under wrong names.
+        """
         if wanted == EMPTY_LIST_ID:
             return ()
         if wanted in self._known:
@@ -50,4 +59,5 @@ class NameLists:
 
 
 def _size(names: tuple[str, ...]) -> int:
+    """Estimate a list's bytes in memory: an object for each name, and three for the entry itself."""
     return _OBJECT_SIZE * (3 + len(names)) + sum(map(len, names))

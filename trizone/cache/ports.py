@@ -1,4 +1,8 @@
-"""What the cache and its connections need from the outside. Pure."""
+"""What the cache and its connections need from the outside. Pure.
+
+The cache serves DAX clients. Their protocol replaces an item's attribute names with the id of their list, so these
+lists must be stored durably.
+"""
 
 from __future__ import annotations
 
@@ -46,4 +50,8 @@ class Backend(Protocol):
     async def authorize(
         self, signature: Signature | None, action: str, address: str, secure: bool, enclosing: str = ""
     ) -> float:
-        """Refuse `action`, such as `dax:GetItem`, or return the seconds for which the connection may repeat it."""
+        """Refuse `action`, such as `dax:GetItem`, or return the seconds for which the connection may repeat it.
+
+        `address` is the client's, `secure` says that it uses TLS, and `enclosing` names the transaction's operation if
+        the action is part of one.
+        """

@@ -1,4 +1,13 @@
-"""The reading operations. Eventual reads use the caches; strong ones and transactions pass by them."""
+"""The reading operations. Eventual reads use the caches; strong ones and transactions pass by them.
+
+`DaxCache` passes the calls of DAX clients here. The arguments of a single read are the table's name, then the key
+(GetItem) or key condition (Query), and last the options by number. `paths` is a projection, which is empty for whole
+items. A `row` is an item's key in the cache. `session.told` lets `KnownTables` refuse a client that may have an
+outdated key schema.
+
+A miss takes a *ticket* (`begin_fill`) before it reads the table. `end_fill` stores the result only if no write has
+voided the ticket meanwhile. Replies refer to lists of attribute names by id, so `lists.keep` must store those first.
+"""
 
 from __future__ import annotations
 
@@ -79,13 +88,16 @@ class _TableRead:
     is_strong: bool
     paths: Paths
     copies: Counter[Key] = field(default_factory=Counter)
-    """As on DynamoDB, `1` and `1.0` are two keys here, and each gets the item."""
+    """How often each item was asked for. As on DynamoDB, `1` and `1.0` are two keys, and each gets the item."""
     found: list[tuple[Item, CacheEntry]] = field(default_factory=list)
     missed: dict[Key, Item] = field(default_factory=dict)
     unprocessed: list[Item] = field(default_factory=list)
 
     def encoded(self) -> list[Any]:
-        """Copies the items, so it comes last: a batch that waits for its misses only refers to its hits."""
+        """Return the found items as the reply has them.
+
+        This copies them, so it is called last: a batch that waits for its misses only refers to its hits.
+        """
         items: list[Any] = []
         for key, entry in self.found:
             if result := _result(entry, self.paths):
@@ -94,7 +106,10 @@ class _TableRead:
 
 
 class Reads:
-    """A hit consumes no capacity, and its reply names none, as the JavaScript client's source says of DAX."""
+    """Answers reads.
+
+    A hit consumes no capacity, and its reply names none, as the JavaScript client's source says of DAX.
+    """
 
     def __init__(self, parts: Parts) -> None:
         self._parts = parts
@@ -104,13 +119,14 @@ class Reads:
         table = self._parts.tables.at_hand(text_of(call.arguments[0]), session.told)
         if table is None:
             return None
+        # The commonest call needs no decoded request.
         if call.operation == "GetItem" and call.arguments[2] in _PLAIN_OPTIONS:
             return self._cached(call, table, table.key_of_wire(expect(call.arguments[1], bytes)), ())
         read = self._read(call, table)
         return self._cached(call, table, read.key, read.paths)
 
     async def single(self, session: DaxSession, call: DaxCall) -> bytes:
-        """GetItem, Query or Scan."""
+        """Answer a GetItem, Query or Scan from the cache, or else from the table."""
         parts, is_get = self._parts, call.operation == "GetItem"
         table = await parts.tables.get(text_of(call.arguments[0]), session.told)
         read = self._read(call, table)
@@ -127,7 +143,7 @@ class Reads:
         return reply
 
     async def batch(self, session: DaxSession, call: DaxCall) -> bytes:
-        """BatchGetItem, key by key."""
+        """Answer a BatchGetItem. All keys start as `missed`; hits are taken out, and one request fetches the rest."""
         decoder, reads, room = Decoder(), dict[str, _TableRead](), BATCH_BYTES_MAX
         options, _ = decoder.options(call.arguments[1])
         for name, is_strong, projection, keys in requests.batch_reads(call.arguments[0]):
@@ -150,7 +166,7 @@ class Reads:
         return success([found, unprocessed], results.batch_capacities(response))
 
     async def transaction(self, session: DaxSession, call: DaxCall) -> bytes:
-        """TransactGetItems."""
+        """Answer a TransactGetItems from the tables."""
         decoder, encoder, tables, projections, gets = Decoder(), Encoder(), [], [], []
         for name, key, projection in requests.transaction_reads(call.arguments):
             tables.append(await self._parts.tables.get(name, session.told))
@@ -166,6 +182,7 @@ class Reads:
         return success([items, results.transaction_capacities(response)])
 
     def _read(self, call: DaxCall, table: KnownTable) -> _CachedRead:
+        """Decode a call into DynamoDB's request, its projection, and its key in the cache."""
         name, *_, options = call.arguments
         if call.operation == "GetItem":
             request, paths = ({}, ()) if options is None else Decoder().options(options)
@@ -178,6 +195,7 @@ class Reads:
         request["TableName"] = text_of(name)
         if request.pop("ConsistentRead", False):
             return _CachedRead(request | {"ConsistentRead": True}, paths, None)
+        # A query's key is a digest of all that affects its results. A lifetime of 0 turns the query cache off.
         parameters = orjson.dumps(
             [call.operation, request | {"ReturnConsumedCapacity": None}], option=orjson.OPT_SORT_KEYS
         )
@@ -192,6 +210,7 @@ class Reads:
         return success(_result(entry, paths)) if paths and entry.document else entry.reply
 
     async def _fetch(self, call: DaxCall, table: KnownTable, read: _CachedRead) -> tuple[bytes, CacheEntry]:
+        """Read from the table. Return the reply for this call, and the entry to cache, which names no capacity."""
         response = await self._parts.backend.call(call.operation, read.request)
         if call.operation == "GetItem":
             entry = await self._parts.entry(table, response.get("Item"))
@@ -203,6 +222,7 @@ class Reads:
         return success(results.with_capacity(page, response)) if "ConsumedCapacity" in response else entry.reply, entry
 
     def _take_hits(self, read: _TableRead, room: int) -> int:
+        """Move cached keys out of `read.missed`, and return how many of the reply's `room` bytes remain."""
         for row, key in list(read.missed.items()):
             entry = self._parts.store.get(row, read.table.id)
             if entry is None:
@@ -218,6 +238,7 @@ class Reads:
         return room
 
     async def _fetch_missed(self, reads: dict[str, _TableRead], options: dict[str, Any]) -> dict[str, Any]:
+        """Read the missed keys in one batch, add the items to `reads` and the cache, and return the response."""
         parts, entries = self._parts, dict[Key, CacheEntry]()
         wanted = {
             name: {"Keys": list(read.missed.values()), "ConsistentRead": read.is_strong}
@@ -242,9 +263,10 @@ class Reads:
 
 
 def _result(entry: CacheEntry, paths: Paths) -> dict[int, Any]:
-    """The result of a GetItem, from an entry of the item cache."""
+    """Return the result of a GetItem from a cache entry. Its `document` is the item's JSON, or empty for no item."""
     if not entry.document:
         return {}
     if paths:
         return {ITEM: results.projected(load(entry.document), paths)}
+    # The stored reply is an empty list of error codes, followed by the result.
     return dict(cbor.read_all(cbor.CborReader(size_max=len(entry.reply), count_max=4, depth_max=1), entry.reply)[1])

@@ -1,4 +1,4 @@
-"""What one connection has proved and was told, and the `dax:` actions that its calls need."""
+"""The state of one DAX client's connection: its signature, its cached permissions, and the key schemas it knows."""
 
 from __future__ import annotations
 
@@ -16,18 +16,20 @@ _DENIED = "AccessDeniedException"
 
 
 class DaxSession:
-    """A signature covers a connection. Decisions are reused for as long as the backend says."""
+    """Authorizes a connection's calls. One signature covers them all, and the backend says how long a permit lasts."""
 
     def __init__(self, backend: Backend, now: Callable[[], float], address: str, *, secure: bool) -> None:
+        # By table: the key schema sent on this connection while clients may still know an older one (`tables.py`).
         self.told: dict[str, Schema] = {}
         self.is_trusted = False
         """Whether the connection was ever permitted anything."""
         self._backend, self._now, self._address, self._secure = backend, now, address, secure
         self._signature: Signature | None = None
+        # By action. Within a transaction, the key starts with the transaction's operation.
         self._permitted_until: dict[str, float] = {}
 
     def sign(self, arguments: list[object]) -> None:
-        """Take a new signature. The call has no reply, so the next one learns whether it is good."""
+        """Store the signature of an Authorize call. That has no reply, so a bad signature fails the next call."""
         key, signature, signed, token, _ = arguments
         self._signature = Signature(
             expect(key, str), expect(signature, str), expect(signed, bytes), expect(token or "", str)
@@ -61,5 +63,6 @@ class DaxSession:
             except ApiError as error:
                 if error.type == _DENIED or error.status >= 500:
                     raise
+                # The signature itself was refused. These codes make the client sign again.
                 raise DaxError(error, codes=UNAUTHENTICATED) from None
             self._permitted_until[enclosing + action], self.is_trusted = began + seconds, True

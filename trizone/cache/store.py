@@ -32,6 +32,7 @@ class CacheStore:
     def __init__(self, now: Callable[[], float], bytes_max: int) -> None:
         self.bytes = self.evictions = self.generation = 0
         self._now, self._bytes_max = now, bytes_max
+        # Each value is (time of expiry, entry). The least recently used comes first.
         self._entries: OrderedDict[Key, tuple[float, CacheEntry]] = OrderedDict()
         self._fills: dict[Key, object] = {}
 
@@ -62,7 +63,10 @@ class CacheStore:
             self.evictions += 1
 
     def begin_fill(self, key: Key) -> object:
-        """A ticket for `end_fill`. Of fills that overlap, the first to end counts."""
+        """Note that a read of the table begins, and return the ticket to pass to `end_fill`.
+
+        Overlapping fills of a key share one ticket, so only the first to end counts.
+        """
         return self._fills.setdefault(key, object())
 
     def end_fill(self, key: Key, ticket: object, entry: CacheEntry | None, ttl_s: float) -> None:

@@ -2,6 +2,9 @@
 
 A key on the wire does not say which schema encoded it, and clients keep a schema for a minute. So after a table was
 created again with other keys, only connections that asked for the new schema may use it, until that minute is over.
+
+During that minute the table is called *ambiguous*. Each connection has a dict, `told`, of the schemas that it was sent
+for ambiguous tables. A `Schema` has the (name, type) of the partition key, and then of the sort key.
 """
 
 from __future__ import annotations
@@ -33,7 +36,11 @@ _KEYS_KEPT, _KEPT_KEY_BYTES_MAX = 16_384, 256  # about 12 MB at most
 
 @dataclass(slots=True)
 class KnownTable:
-    """A table as it was last described. Until `ambiguous_until`, clients may know it with another schema."""
+    """A table as it was last described.
+
+    The description is used until `fresh_until`. Until `known_until`, some client may remember a schema that it was sent
+    under this name. Until `ambiguous_until`, that may be another schema than the current one.
+    """
 
     name: str
     id: str
@@ -47,12 +54,16 @@ class KnownTable:
         return self.name, _row(self.schema, item)
 
     def key_of_wire(self, data: bytes) -> Key:
-        """The same of a key as clients send it. Decoding one is a fifth of a hit's work, so recent ones are kept."""
+        """Return the cache's key for a key as clients send it.
+
+        Decoding one is a fifth of a hit's work, so recent short ones are memoized.
+        """
         decode = _recent_row if len(data) <= _KEPT_KEY_BYTES_MAX else _recent_row.__wrapped__
         return self.name, decode(self.schema, data)
 
 
 def _row(schema: Schema, item: Item) -> bytes:
+    """Encode an item's key. The prefix "i" keeps it apart from the keys of cached queries."""
     name, kind = schema[0]
     row = b"i" + partition_hash(kind, item[name][kind])
     for name, kind in schema[1:]:
@@ -87,7 +98,10 @@ class KnownTables:
             return self.at_hand(name, told) or _unambiguous(name, await self._describe(name), told, self._now())
 
     async def tell(self, name: str, told: dict[str, Schema]) -> Schema:
-        """The current schema, for a client to keep. So no client knows a newer one than the cache does."""
+        """Return the schema to send to a client.
+
+        It is described afresh and remembered, so no client knows a newer one than the cache does.
+        """
         async with self._describing.holding([name]):
             table = await self._describe(name)
         table.known_until = self._now() + CLIENT_MEMORY_S
@@ -117,6 +131,7 @@ class KnownTables:
         return table
 
     async def _successor(self, old: KnownTable | None, new: KnownTable) -> KnownTable:
+        """Return `new`, with the deadlines that it inherits from earlier tables of its name."""
         if await self._ever_differed(new):  # the process before this one may have told another schema
             new.ambiguous_until = self._began + CLIENT_MEMORY_S
         if old is not None:
@@ -126,7 +141,11 @@ class KnownTables:
         return new
 
     async def _ever_differed(self, table: KnownTable) -> bool:
-        """Whether the name has had another schema. Two stored lists record its first schema, and that it changed."""
+        """Return whether a table of this name has ever had another schema, and record the current one.
+
+        The cache's only durable storage is that for lists of attribute names. So two special lists record the first
+        schema, and that it changed. Their ids are derived from an empty name, which no real list has.
+        """
         first_id, changed_id = (list_id(["", record, table.name]) for record in ("first schema", "changed schema"))
         schema = [part for attribute in table.schema for part in attribute]
         first = await self._backend.load_list(first_id)
@@ -139,6 +158,7 @@ class KnownTables:
 
 
 def _unambiguous(name: str, table: KnownTable, told: dict[str, Schema], now: float) -> KnownTable:
+    """Return the table, or raise ApiError if this connection may be using an older schema."""
     if now < table.ambiguous_until and told.get(name) != table.schema:
         raise validation(
             f"The table {name} was created again with other keys, and DAX clients keep the old ones for a minute: "

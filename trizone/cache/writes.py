@@ -1,4 +1,10 @@
-"""The writing operations: first the table, then the item cache, then the reply. None touches the query cache."""
+"""The writing operations: first the table, then the item cache, then the reply. None touches the query cache.
+
+`DaxCache` passes the calls of DAX clients here; a call's last argument is its options. Every write runs within
+`_writing`, which locks its items and updates their entries afterwards. A transaction does not return the new items, so
+a delayed *refresh* reads them. `store.generation` counts flushes: nothing that began before a flush may be cached after
+it.
+"""
 
 from __future__ import annotations
 
@@ -28,7 +34,7 @@ REFRESHES_MAX = 256
 
 
 class _Target(NamedTuple):
-    """The item that a write changes."""
+    """The item that a write changes. `key` has its key attributes, and `row` is its key in the cache."""
 
     table: KnownTable
     key: Item
@@ -44,12 +50,13 @@ class Writes:
         self._refreshes: set[asyncio.Task[Any]] = set()
 
     async def single(self, session: DaxSession, call: DaxCall) -> bytes:
-        """PutItem, UpdateItem or DeleteItem."""
+        """Run a PutItem, UpdateItem or DeleteItem, and cache the item that results."""
         name, key, *values, options = call.arguments
         kind = call.operation.removesuffix("Item")
         action = Action(kind, text_of(name), expect(key, bytes), values[0] if values else None, options)
         ((target, request),) = await self._decoded(session, [action])
         returns = request.get("ReturnValues", "NONE")
+        # The cache needs the new item even if the client does not.
         if kind == "Update" and returns == "NONE":
             request["ReturnValues"] = "ALL_NEW"
         async with self._writing([target]) as entries:
@@ -61,7 +68,7 @@ class Writes:
         return await self._reply(encoder, encoder.written(target.table.schema, response, returns))
 
     async def batch(self, session: DaxSession, call: DaxCall) -> bytes:
-        """BatchWriteItem."""
+        """Run a BatchWriteItem. Processed items are cached, and unprocessed ones are evicted."""
         actions = requests.batch_writes(call.arguments[0])
         writes, tables = await self._decoded(session, actions), dict[str, KnownTable]()
         request: dict[str, Any] = Decoder().options(call.arguments[1])[0] | {"RequestItems": {}}
@@ -100,6 +107,8 @@ class Writes:
         async with self._writing(changed) as entries:
             response = await self._parts.transact(call.operation, request, [target.table for target, _ in writes])
             if changed and len(self._refreshes) < REFRESHES_MAX:
+                # Keep reads that are in flight from caching their results, and `_writing` from evicting the old
+                # entries.
                 store.discard_fills(entries)
                 entries.clear()
                 due = self._clock.time() + self._refresh_delay_s
@@ -113,6 +122,7 @@ class Writes:
         await stop(*self._refreshes)
 
     async def _decoded(self, session: DaxSession, actions: list[Action]) -> list[tuple[_Target, dict[str, Any]]]:
+        """Return each action's target and its request in DynamoDB's JSON."""
         decoder, writes = Decoder(), []
         for action in actions:
             table = await self._parts.tables.get(action.table, session.told)
@@ -151,12 +161,14 @@ class Writes:
                     store.put(row, entry if store.generation == generation else None, self._parts.record_ttl_s)
 
     async def _updated(self, target: _Target, request: dict[str, Any], response: dict[str, Any]) -> Item | None:
+        """Return the item after an update: from the response if that has all of it, or else by a consistent read."""
         if request["ReturnValues"] == "ALL_NEW":
             return response.get("Attributes")
         read = {"TableName": request["TableName"], "Key": target.key, "ConsistentRead": True}
         return (await self._parts.backend.call("GetItem", read)).get("Item")
 
     async def _refresh(self, targets: list[_Target], generation: int, due: float) -> None:
+        """At the time `due`, read a transaction's items into the cache. Evict them if that fails."""
         await self._clock.until(due)
         gets = [{"Get": {"TableName": target.table.name, "Key": target.key}} for target in targets]
         try:
@@ -170,6 +182,10 @@ class Writes:
                 self._parts.store.put(target.row, None, 0)
 
     async def _reply(self, encoder: Encoder, *values: Any) -> bytes:
+        """Store the lists of attribute names that the reply refers to by id, and return the reply.
+
+        If that fails, the `FINAL` codes keep the client from repeating the write.
+        """
         try:
             await self._parts.lists.keep(encoder.lists)
         except ApiError as error:

@@ -1,4 +1,8 @@
-"""Cuts the bytes of a connection into calls. They have no lengths: the method says how many values follow. Pure."""
+"""Cuts the bytes of a connection into calls. They have no lengths: the method says how many values follow. Pure.
+
+In DAX's protocol, a connection is a sequence of CBOR values. The first five are the greeting, which starts with `MAGIC`
+and has a map of headers as its fourth. Each call is then `SERVICE`, the method's id, and the arguments.
+"""
 
 from __future__ import annotations
 
@@ -55,6 +59,7 @@ class Calls:
         self.greeted = False
         self._reader = CborReader(size_max=0, count_max=0, depth_max=_DEPTH_MAX)
         self._values: list[Any] = []
+        # `_wanted` is the current call's total number of values. It is 0 or -1 until the method is known.
         self._operation, self._wanted = "", 0
         self._is_go_v2 = False
         self.feed = self._reader.feed
@@ -101,6 +106,7 @@ class Calls:
         self._reader.size = self._reader.count = 0
 
     def _greet(self) -> None:
+        """Check the greeting so far, and consume it once it is complete."""
         if self._values[0] != MAGIC:
             raise WireError("it does not come from a DAX client")
         if len(self._values) == _GREETING_VALUES:

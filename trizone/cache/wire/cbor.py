@@ -1,4 +1,9 @@
-"""The part of CBOR (RFC 8949) that DAX uses: a bounded, incremental reader, and a writer. Pure."""
+"""The part of CBOR (RFC 8949) that DAX uses: a bounded, incremental reader, and a writer. Pure.
+
+Each value starts with a *head*: three bits of *major type*, and five bits of *argument* (a number, length or tag). 24
+to 27 there mean that the argument follows in 1, 2, 4 or 8 bytes. 31 means an indefinite length, which a break byte
+ends; the reader represents it as -1.
+"""
 
 from __future__ import annotations
 
@@ -7,6 +12,7 @@ from dataclasses import dataclass
 from typing import Any, Final, TypeVar
 
 UNSIGNED, NEGATIVE, BYTES, TEXT, ARRAY, MAP, TAG, SIMPLE = range(8)
+# Tags: the standard ones, and then DAX's own.
 BIG_UNSIGNED, BIG_NEGATIVE, DECIMAL = 2, 3, 4
 STRING_SET, NUMBER_SET, BINARY_SET, LIST_INDEX = 3321, 3322, 3323, 3324
 MORE: Final = object()
@@ -94,13 +100,14 @@ class CborReader:
         self._at = 0
 
     def take(self) -> Any:
-        """The next value, or `MORE`."""
+        """Return the next complete top-level value, or `MORE` if it needs more input. Raises WireError."""
         data, opened = self._data, self._open
         while (at := self._at) < len(data):
             first = data[at]
             major, argument, start = first >> 5, first & 31, at + 1
             if argument >= 24:
                 argument, start = _long_argument(data, start, major, argument)
+            # The head is data[at:start]. Only strings have content after it, up to `end`.
             end = start + argument if BYTES <= major <= TEXT and start <= len(data) else start
             if self.size + end - at > self.size_max or self.count >= self.count_max:
                 raise WireLimitError
@@ -124,6 +131,7 @@ class CborReader:
         return MORE
 
     def _begin(self, major: int, argument: int) -> Any:
+        """Open an array, map or tag, and return `MORE`. An empty array or map is returned at once."""
         if major == TAG and argument not in _TAGS:
             raise WireError(f"the tag {argument} is unknown")
         if argument == 0:
@@ -145,6 +153,7 @@ class CborReader:
         return value
 
     def _simple(self, first: int, content: bytes | bytearray) -> Any:
+        """Return a constant or a float, or for a break the container of indefinite length that it closes."""
         if first in _CONSTANTS:
             return _CONSTANTS[first]
         if first in _FLOATS:
@@ -166,6 +175,7 @@ def _long_argument(data: bytes | bytearray, start: int, major: int, short: int) 
 
 
 def _container(major: int, argument: int, members: list[Any]) -> Any:
+    """Build a finished array, map or tagged value from its members."""
     if major == ARRAY:
         return members
     if major == MAP:

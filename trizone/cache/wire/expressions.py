@@ -1,4 +1,9 @@
-"""Prints the expression trees that clients send. Every name and value becomes a placeholder. Pure."""
+"""Prints the expression trees that clients send. Every name and value becomes a placeholder. Pure.
+
+DAX clients parse expressions themselves, but the router behind the cache needs DynamoDB's text. An expression arrives
+as [format, tree, values], and a projection as [format, paths]. A node is [operator number, *operands]. A *variable*
+node holds a position in the values.
+"""
 
 from __future__ import annotations
 
@@ -30,6 +35,7 @@ _FORMS = {
     23: "if_not_exists({},{})", 24: "list_append({},{})", 25: "{}+{}", 26: "{}-{}",
 }  # fmt: skip
 _ACTIONS = {19: ("SET", "{}={}"), 20: ("ADD", "{} {}"), 21: ("DELETE", "{} {}"), 22: ("REMOVE", "{}")}
+# Operator precedence: a higher number binds more tightly.
 _BINDING = {_OR: 1, _AND: 2, _NOT: 3}
 _TIGHTEST = 4
 
@@ -40,6 +46,7 @@ class Printer:
     def __init__(self) -> None:
         self._names: dict[str, str] = {}
         self._values: Item = {}
+        # The values of the current expression, and in `_placed` the placeholders of those printed so far.
         self._variables: list[Any] = []
         self._placed: dict[int, str] = {}
 
@@ -69,12 +76,16 @@ class Printer:
         return ",".join(dict.fromkeys([self._path(path[:1]) for path in paths]))
 
     def _tree(self, expression: object) -> object:
+        """Begin a new expression: keep its values, and return its tree."""
         tree, variables = _parts(expression, 2)
         self._variables, self._placed = expect(variables, list), {}
         return tree
 
     def _node(self, node: object, binding_min: int = 0) -> str:
-        """Parentheses appear only where the tree needs them, since DynamoDB refuses redundant ones."""
+        """Print a node, in parentheses if its precedence is below `binding_min`.
+
+        They appear only where the tree needs them, since DynamoDB refuses redundant ones.
+        """
         operator, operands = _split(node)
         if operator == _PATH:
             return self._path(_steps(node))
@@ -86,6 +97,7 @@ class Printer:
         if operator not in _FORMS:
             raise WireError(f"the operator {operator} is unknown")
         binding = _BINDING.get(operator, _TIGHTEST)
+        # The precedence that the first operand needs. AND and OR group to the left, so their second needs one more.
         first = _TIGHTEST if operator == _NOT else binding
         texts: list[str] = []
         for operand in operands:  # no comprehension, which would double the depth of the stack
@@ -110,7 +122,7 @@ class Printer:
 
 
 def read_paths(expression: object) -> Paths:
-    """The paths of a projection, checked as the router would: it never sees them."""
+    """Return a projection's paths. They are validated here, since the cache applies them instead of the router."""
     paths = tuple([_steps(node) for node in expect(_parts(expression, 1)[0], list)])
     _check_size(2 * sum(map(len, paths)) - 1)  # of the shortest text with so many steps
     try:

@@ -1,4 +1,9 @@
-"""Primary keys as byte strings, which only the table's key schema can decode. Pure."""
+"""Primary keys as byte strings, which only the table's key schema can decode. Pure.
+
+In DAX's protocol, a lone string or binary partition key is sent *raw*, as its bare bytes. Any other partition key is a
+CBOR value, followed by the raw sort key if there is one. A raw number has the order-preserving encoding described
+below. `read_` functions decode, and `wire_` functions encode.
+"""
 
 from __future__ import annotations
 
@@ -66,6 +71,7 @@ def _wire_raw(kind: str, content: str) -> bytes:
 
 
 def _read_ordered(data: bytes) -> str:
+    """Decode a numeric sort key to its normalised text."""
     if not 0 < len(data) <= _NUMBER_SIZE_MAX:
         raise wrong_key()
     sign = "-" if data[0] < _ZERO[0] else ""
@@ -77,6 +83,7 @@ def _read_ordered(data: bytes) -> str:
     else:
         exponent, data = data[0] - _SHORT_BIAS, data[1:]
     bits = int.from_bytes(data, "big")
+    # Cut the bits into groups of 10. `last` is the terminator: 0 to 2, for one to three digits in the final group.
     *groups, last = [bits >> shift & 1023 for shift in range(8 * len(data) - 10, -1, -10)] or [0]
     if not groups or last > 2 or not all(0 <= group - _GROUP_BIAS < 1000 for group in groups):
         raise wrong_key()
@@ -84,6 +91,7 @@ def _read_ordered(data: bytes) -> str:
 
 
 def _wire_ordered(text: str) -> bytes:
+    """Encode a normalised number as a sort key."""
     if text == "0":
         return _ZERO
     whole, _, fraction = text.lstrip("-").partition(".")
@@ -98,6 +106,7 @@ def _wire_ordered(text: str) -> bytes:
     groups = [int(digits[at : at + 3].ljust(3, "0")) + _GROUP_BIAS for at in range(0, len(digits), 3)]
     bits = "".join([f"{group:010b}" for group in (*groups, (len(digits) - 1) % 3)])
     if text[0] == "-":
+        # 48 and 49 are the characters "0" and "1", so this flips every bit.
         header, bits = header.translate(_COMPLEMENT), bits.translate({48: 49, 49: 48})
     size = (len(bits) + 7) // 8
     return header + int(bits.ljust(8 * size, "0"), 2).to_bytes(size, "big")

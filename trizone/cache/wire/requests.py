@@ -1,4 +1,9 @@
-"""Turns the arguments of calls into DynamoDB's requests. Pure."""
+"""Turns the arguments of calls into DynamoDB's requests. Pure.
+
+A DAX client's call has positional arguments, the last of which maps option numbers to values. The numbers below are the
+protocol's. Items and expressions are byte strings with further CBOR inside. An item comes as its key and its *values*:
+the id of a list of attribute names, followed by a value for each name.
+"""
 
 from __future__ import annotations
 
@@ -62,7 +67,10 @@ class Decoder:
         return () if data is None else read_paths(self._one(data))
 
     def options(self, options: object, schema: Schema = (), *, projects: bool = False) -> tuple[dict[str, Any], Paths]:
-        """The members of a request and its projection, which is among the members only with `projects`."""
+        """Decode a call's options, and return the members of DynamoDB's request and the projection's paths.
+
+        The request gets a ProjectionExpression only with `projects`. The key `schema` is needed to decode a start key.
+        """
         given = {} if options is None else expect(options, dict)
         request: dict[str, Any] = {}
         printer, paths = Printer(), self.paths(given.get(PROJECTION))
@@ -82,6 +90,7 @@ class Decoder:
         return request | printer.placeholders(), paths
 
     def _start_key(self, data: object, schema: Schema, *, of_index: bool) -> Item:
+        """Decode an ExclusiveStartKey. That of an index is a map of attributes, and that of a table an encoded key."""
         if of_index:
             return dict(read_value(expect(self._one(data), dict))["M"])
         return read_key(schema, expect(data, bytes))
@@ -125,7 +134,7 @@ def batch_reads(tables: object) -> list[tuple[str, bool, object, list[bytes]]]:
 
 
 def batch_writes(tables: object) -> list[Action]:
-    """The writes of a BatchWriteItem."""
+    """Return the writes of a BatchWriteItem. Each table's array alternates keys and values, null for a delete."""
     actions = []
     for name, flat in expect(tables, dict).items():
         keys = expect(flat, list)[::2]
@@ -154,7 +163,7 @@ def transaction_writes(arguments: list[Any]) -> list[Action]:
 
 
 def _rows(arguments: list[Any], operation: str) -> list[tuple[Any, ...]]:
-    """All arguments but the options are parallel arrays, or null."""
+    """Return a tuple for each action of a transaction. All arguments but the options are parallel arrays, or null."""
     count = len(expect(arguments[0], list))
     _check_count(count, operation)
     columns = [[None] * count if column is None else sized(column, count) for column in arguments[:-1]]

@@ -1,4 +1,9 @@
-"""Turns DynamoDB's responses and errors into replies. Pure."""
+"""Turns DynamoDB's responses and errors into replies. Pure.
+
+A reply to a DAX client is CBOR: a list of error codes, which is empty on success, and then the results. Results are
+mostly maps whose keys are the protocol's field numbers. An item's attribute names are replaced with the id of their
+list. With a projection (`paths`), an item is instead a map from each path's position to its value.
+"""
 
 from __future__ import annotations
 
@@ -56,6 +61,7 @@ def success(*results: Any) -> bytes:
 def failure(error: ApiError) -> bytes:
     """The reply for an error."""
     codes, reasons = (error.codes, error.encoded_reasons) if isinstance(error, DaxError) else ((), ())
+    # Codes go from the general to the specific. The first four are common to the errors of DynamoDB itself.
     codes = codes or (4, 37, 38, 39, _SERVICE_ERRORS.get(error.type, _OTHER_ERROR))
     return cbor.write(codes, error.message, [None, error.type, error.status, *([reasons] if reasons else [])])
 
@@ -67,16 +73,16 @@ class Encoder:
         self.lists: dict[tuple[str, ...], int] = {}
 
     def values(self, schema: Schema, item: Item) -> bytes:
-        """The attributes that are not in the key."""
+        """Encode the attributes outside the key: the id of their sorted names, followed by their values."""
         names = sorted(item.keys() - dict(schema).keys())
         return cbor.write(self._id(names), *[wire_value(item[name]) for name in names])
 
     def item(self, schema: Schema, item: Item, paths: Paths) -> Any:
-        """An item whose key the client knows, for a transaction: that omits an item whose projection is empty."""
+        """Encode an item of TransactGetItems, without its key. Return None if the projection finds nothing in it."""
         return (projected(item, paths) or None) if paths else self.values(schema, item)
 
     def written(self, schema: Schema, response: Mapping[str, Any], returns: str) -> dict[int, Any]:
-        """The result of PutItem, UpdateItem or DeleteItem."""
+        """Return the result of PutItem, UpdateItem or DeleteItem. `returns` is the client's ReturnValues."""
         result = with_capacity({}, response)
         if (item := response.get("Attributes")) and returns.startswith("ALL"):
             result[ATTRIBUTES] = self.values(schema, item)

@@ -1,4 +1,8 @@
-"""Attribute values between CBOR and DynamoDB's JSON, and the ids of lists of attribute names. Pure."""
+"""Attribute values between CBOR and DynamoDB's JSON, and the ids of lists of attribute names. Pure.
+
+`read_` functions decode what DAX clients send, and `wire_` functions encode for them. Their protocol replaces an item's
+attribute names with the id of their list.
+"""
 
 from __future__ import annotations
 
@@ -14,7 +18,7 @@ from trizone.dynamo.values import NESTING_MAX, AttributeValue, too_deep
 
 EMPTY_LIST_ID = 1
 LIST_ID_END = 1 << 52
-"""JavaScript's numbers are exact below 2^53."""
+"""All ids are below this, because JavaScript's numbers are exact only below 2^53."""
 
 
 def list_id(names: Sequence[str]) -> int:
@@ -22,6 +26,7 @@ def list_id(names: Sequence[str]) -> int:
     if not names:
         return EMPTY_LIST_ID
     digest = blake2b(cbor.write(names), digest_size=8, key=b"trizone attribute list").digest()
+    # Hashed ids start above `EMPTY_LIST_ID`.
     return 2 + int.from_bytes(digest, "big") % (LIST_ID_END - 2)
 
 
@@ -34,10 +39,11 @@ def read_number(value: object) -> str:
 
 
 def wire_number(text: str) -> int | Tagged:
-    """A normalised number. Large integers go as decimals, which JavaScript prints without an exponent."""
+    """Encode a normalised number. Large integers go as decimals, which JavaScript prints without an exponent."""
     whole, _, fraction = text.partition(".")
     if not fraction and abs(int(whole)) < 1 << 53:
         return int(whole)
+    # A decimal is [exponent, digits]. Trailing zeros move into the exponent only if there would be too many digits.
     digits = whole.rstrip("0") if len(whole.lstrip("-")) > DIGITS_MAX else whole
     return Tagged(cbor.DECIMAL, [len(whole) - len(digits) - len(fraction), int(digits + fraction)])
 
