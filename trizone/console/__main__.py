@@ -1,4 +1,8 @@
-"""The console as the launcher starts it: python -m trizone.console DESCRIPTOR ENDPOINT REGION."""
+"""The console as the launcher starts it: python -m trizone.console DESCRIPTOR ENDPOINT REGION.
+
+DESCRIPTOR is the number of an inherited listening socket. The optional token in `TOKEN_VARIABLE` lets the browser that
+presents it use this process's AWS credentials.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,9 @@
-"""Gives admins access to cluster backups. Only the archive has them, and only a local cluster's settings name it."""
+"""Lists backups for the console's pages, and gives admins access to cluster backups.
+
+A *cluster backup* groups one backup of each table with a copy of the catalog. The DynamoDB API lists only the tables'
+backups. The groups must be read from the *archive*, the cluster's object store, whose location is in the cluster's
+settings. The console finds those only if `trizone up` runs the cluster on this machine.
+"""
 
 from __future__ import annotations
 
@@ -16,10 +21,10 @@ from trizone.toolkit.client.cluster_client import ClusterClient
 from trizone.toolkit.local.discovery import find_directory
 
 ARCHIVE_S: Final = 10.0
-"""How long the archive's answer counts while the tables' backups stay the same."""
+"""How long the cluster backups are cached, unless the list of the tables' backups changes."""
 LISTED_PER_S: Final = 200
 LIST_S_MAX: Final = 30.0
-"""A list counts for a second for each `LISTED_PER_S` backups in it, up to this time."""
+"""The list of the tables' backups is cached for a second per `LISTED_PER_S` entries, but at most this long."""
 
 
 def operator_client(session: ConsoleSession) -> ClusterClient:
@@ -38,7 +43,7 @@ def _local_client(session: ConsoleSession) -> ClusterClient:
 
 
 class BackupReader:
-    """The backups of one table, or of all."""
+    """Reads and caches the backups of `table`, or of all tables if that is empty."""
 
     def __init__(self, session: ConsoleSession, table: str) -> None:
         self._session, self._table = session, table
@@ -68,9 +73,12 @@ class BackupReader:
         return self._last
 
     def _groups(self) -> list[ClusterBackup]:
+        """Read this cluster's cluster backups from the archive, newest first."""
         archive = self._session.monitor.picture().status.archive  # only an admin gets past this
         with open_archive(_local_client(self._session).router_settings) as store:
             files = asyncio.run(cluster_backups(store))
+        # Clusters may share an archive. `each.root` is the folder that holds a backup, and `archive.history` is this
+        # cluster's folder. If that is unknown, the backups of all folders are shown.
         found = [
             ClusterBackup(each.name, each.copy.time, frozenset(each.copy.table_backups.values()), len(each.copy.stacks))
             for each in files

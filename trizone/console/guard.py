@@ -23,7 +23,7 @@ _HEADERS: Final = (
 
 
 def refusal_of(headers: Mapping[bytes, bytes]) -> str:
-    """Why a request is refused; empty if it is allowed. Other sites may only link to the console."""
+    """Return why a request is refused, or "" if it is allowed. Other sites may only link to the console."""
     host = headers.get(b"host", b"").lower()
     if not _LOOPBACK.fullmatch(host):
         return "The console answers only at 127.0.0.1 and localhost."

@@ -26,7 +26,7 @@ async def run_long_job(job: Callable[[], T]) -> T:
 
 @contextmanager
 def counted_as_long_job() -> Iterator[None]:
-    """Take a job's place for work that needs no thread. Raises ValueError if too many are running."""
+    """Count the block towards `JOBS_MAX`, for work that needs no thread. Raises ValueError if too many are running."""
     _take_place()
     try:
         yield

@@ -1,4 +1,8 @@
-"""Surveys the cluster on demand. All pages of a session share one survey, and without pages there is none."""
+"""Surveys the cluster on demand. All pages of a session share one survey, and without pages there is none.
+
+In a *survey*, a router asks every node for its state. A *quick* one waits only briefly for them. The result and the
+active injected faults make a `ClusterPicture`, which is cached between the pages' polls.
+"""
 
 from __future__ import annotations
 
@@ -25,7 +29,10 @@ QUICK_PARTITIONS_MAX: Final = 300
 FAULTS_TIMEOUT_S: Final = 1.0
 """The first auto-admin lists the faults, and the page must work while it is down."""
 REST_PER_CPU_TIME: Final = 5
-"""With a thousand tables, surveys without pauses would leave little of the process to other pages."""
+"""After a survey, pause for this multiple of its CPU time.
+
+With a thousand tables, surveys without pauses would leave little of the process to other pages.
+"""
 CATALOG_S: Final = 3.0
 TRAFFIC_POLLS_PER_ROUTER: Final = 6
 TRAFFIC_POLLS_MAX: Final = 32
@@ -42,6 +49,7 @@ class ClusterMonitor:
         self._due_at = 0.0
         self._quick_surveys = 0
         self._outdated = False
+        # The cached catalog, preceded by the time at which it was read.
         self._catalog: tuple[float, CatalogUpdate] | None = None
 
     def picture(self) -> ClusterPicture:
@@ -58,6 +66,7 @@ class ClusterMonitor:
 
     def traffic(self) -> TrafficCharts:
         """Return the charts of latency and errors. Blocks. Routers share the endpoint, so it polls repeatedly."""
+        # `own_addresses` has one address for each router.
         routers = max(1, len(self._picture.status.own_addresses) if self._picture else 0)
         now, reached = time.monotonic(), {}
         with contextlib.suppress(ClientError):  # an older router has no history, and `picture` reports an outage
@@ -104,7 +113,10 @@ class ClusterMonitor:
         return self._client.router.faults("GET", timeout_s=FAULTS_TIMEOUT_S)
 
     def _survey(self, old: ClusterPicture | None) -> ClusterPicture:
-        """A frozen node delays a full survey by seconds. The quick one counts if no other node misses it."""
+        """Take a new picture, by a quick survey if possible, since a frozen node delays a full one by seconds.
+
+        The quick result is accepted if every node that misses it was already absent in `old`, or is stopped by a fault.
+        """
         absent = _absent(old) if old else set()
         if old is None or absent or len(old.status.partitions) <= QUICK_PARTITIONS_MAX:
             quick = self._read(QUICK_PATH)

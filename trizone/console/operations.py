@@ -62,7 +62,11 @@ def check_table_id(described: Json, table_id: str) -> None:
 
 
 class _SameTableClient(RouterClient):
-    """Requests name a table only by its name. So each try of a batch, also after throttling, first checks the id."""
+    """A client that refuses to write to a table that was deleted and created again under the same name.
+
+    Requests name a table only by its name. So `_try`, which the base class calls for each attempt, also after
+    throttling, checks the table's id before it sends a batch.
+    """
 
     def __init__(self, session: ConsoleSession, name: str, table_id: str) -> None:
         super().__init__(session.endpoint, session.variables)

@@ -25,7 +25,7 @@ STATIC = Path(__file__).parent / "static"
 THREADS_MAX = 128
 """Pages wait for the cluster in threads. Python's default is six on two cores, which a few slow searches occupy."""
 SWITCH_INTERVAL_S = 0.001
-"""After each system call, a page waits this long for every busy job to hand over the interpreter."""
+"""The GIL's switch interval. It is short because after each system call, a page waits this long for every busy job."""
 
 
 def serve(listener: socket.socket, endpoint: Endpoint, region: str, token: str) -> None:
@@ -54,7 +54,7 @@ def serve(listener: socket.socket, endpoint: Endpoint, region: str, token: str) 
     )
     # Uvicorn raises the signal again when it has stopped. A normal exit deletes the temporary files.
     signal.signal(signal.SIGTERM, lambda *_: sys.exit())
-    gc.freeze()
+    gc.freeze()  # later collections need not scan the objects of the start-up
     config = uvicorn.Config(
         OriginGuard(application), log_level="warning", proxy_headers=False, timeout_graceful_shutdown=1
     )

@@ -32,7 +32,7 @@ EXPECTED_ERRORS: Final = (ApiError, ClientError, CommandError, ValueError, OSErr
 
 
 class ConsoleSession:
-    """`credentials` has the values of `CREDENTIAL_VARIABLES`. Without them, requests are unsigned."""
+    """One user's clients. `credentials` has the values of `CREDENTIAL_VARIABLES`; if empty, requests are unsigned."""
 
     def __init__(self, endpoint: Endpoint, region: str, credentials: Sequence[str] = ("", "", "")) -> None:
         bundle = os.environ.get("AWS_CA_BUNDLE", "") if endpoint.scheme == "https" else ""
@@ -49,7 +49,7 @@ class ConsoleSession:
         self.router.close()
 
     def send(self, action: ApiAction) -> Json:
-        """The response. Raises ApiError."""
+        """Send the request and return the response. Raises ApiError."""
         return self.router.call(action.operation, **action.request)
 
     def refusal(self) -> str:
@@ -61,7 +61,7 @@ class ConsoleSession:
         return ""
 
     def table_names(self) -> list[str]:
-        """Raises ApiError."""
+        """Return the names of all tables. Raises ApiError."""
         return list(self.router.listed("ListTables", "TableNames", "TableName"))
 
     def backups(self, table: str) -> list[Json]:
@@ -71,7 +71,7 @@ class ConsoleSession:
         return sorted(found, key=lambda each: -each["BackupCreationDateTime"])
 
     def details(self, name: str) -> TableDetails:
-        """Raises ApiError."""
+        """Read a table's description, time to live, tags and recovery settings. Raises ApiError."""
         described = self.router.call("DescribeTable", TableName=name)["Table"]
         ttl = self._optional("DescribeTimeToLive", TableName=name)
         tags = self._optional("ListTagsOfResource", ResourceArn=described["TableArn"])
@@ -85,7 +85,7 @@ class ConsoleSession:
         return TableDetails(definition, described, ttl, recovery, self._journal(name) if definition.is_strong else "")
 
     def requests(self, cursors: str) -> request_feed.FeedPage:
-        """The requests that a router has answered since. Raises ClientError."""
+        """Return one router's requests after `cursors`, the positions reached so far. Raises ClientError."""
         return self.router.ask(request_feed.FeedPage, "GET", request_feed.PATH + cursors)
 
     def kept_requests(self, query: KeptQuery) -> tuple[list[request_feed.RequestRecord], list[str]]:
@@ -93,13 +93,16 @@ class ConsoleSession:
         return kept_requests([self.router], query)
 
     def other_regions(self) -> list[str]:
-        """Empty if there are none, or this user may not ask the replicators."""
+        """Return the regions that this one is linked to; none if this user may not ask the replicators."""
         with contextlib.suppress(ClientError):
             return [peer.region for reply in links_through(self.router).values() if reply for peer in reply.peers]
         return []
 
     def _journal(self, name: str) -> str:
-        """The health of a strong table; empty if this user may not ask the replicators."""
+        """Describe the health of a strongly consistent global table's journal, the log that its regions share.
+
+        Replicators, the processes that link regions, report it. Return "" if this user may not ask them.
+        """
         try:
             (reply,) = links_through(self.router).values()
         except ClientError:
@@ -112,7 +115,7 @@ class ConsoleSession:
         return "; ".join(filter(None, (leader, journal.trouble, *silent)))
 
     def _optional(self, operation: str, **request: str) -> Json:
-        """Empty if a policy denies it, or the table is not active yet."""
+        """Return the response, or {} on an error, as when a policy denies it or the table is not active yet."""
         with contextlib.suppress(ApiError):
             return self.router.call(operation, **request)
         return {}

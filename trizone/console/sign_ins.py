@@ -1,4 +1,7 @@
-"""Maps browsers to sessions. Every user of the machine reaches loopback, so credentials belong to a secret token."""
+"""Maps browsers to sessions, which hold their users' credentials.
+
+Every user of the machine can reach the console on loopback, so a browser must present its session's secret token.
+"""
 
 from __future__ import annotations
 
@@ -30,7 +33,7 @@ class SignIns:
         self._sessions: dict[str, ConsoleSession] = {}
 
     def add(self, session: ConsoleSession, token: str = "") -> str:
-        """The token of the session."""
+        """Register a session and return its token, by default a new one. Beyond the limit, sign out the oldest."""
         token = token or secrets.token_urlsafe()
         self._sessions[token] = session
         if len(self._sessions) > SESSIONS_MAX:

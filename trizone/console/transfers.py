@@ -28,7 +28,10 @@ REPORT_LINE_LENGTH_MAX: Final = 500
 
 
 class SearchExport:
-    """Writes the whole file before its download starts, so a failure never looks like a short table."""
+    """Exports all results of a Query, Scan or SELECT.
+
+    The whole file is written before its download starts, so a failure never looks like a short table.
+    """
 
     def __init__(self, session: ConsoleSession, table: TableSpec, table_id: str, search: ApiAction) -> None:
         self.items = 0
@@ -37,7 +40,10 @@ class SearchExport:
         self._columns: dict[Column, None] = dict.fromkeys(table.key().items())
 
     def write(self, folder: Path, suffix: str) -> Path:
-        """Write "json" or "csv". Blocks; raises ApiError, ValueError and OSError."""
+        """Write a "json" or "csv" file, and return its path. Blocks; raises ApiError, ValueError and OSError.
+
+        JSON lines are written first in both cases, since the columns of CSV are known only after the last item.
+        """
         lines = folder / "items.json"
         with lines.open("wb") as file:
             for item in all_items(lambda each: self._client.call(each.operation, **each.request), self._search):
@@ -47,6 +53,7 @@ class SearchExport:
                     self._columns.update(dict.fromkeys(columns_of(item)))
                     if len(self._columns) > CSV_COLUMNS_MAX:
                         raise ValueError(f"The items need more than {CSV_COLUMNS_MAX:,} columns; export them as JSON")
+        # Fail if the table was deleted and created again meanwhile.
         check_table_id(self._client.call("DescribeTable", TableName=self._name), self._table_id)
         return self._as_csv(lines) if suffix == "csv" else lines
 
@@ -80,6 +87,7 @@ async def import_upload(session: ConsoleSession, file: Path, options: ImportOpti
 
     def note(event: ProgressEvent) -> None:
         if event.kind == "warning":  # the last one is kept, because it may say that the import stopped
+            # Up to the limit this appends. Beyond it, "..." and the newest warning replace the excess.
             warnings[REPORT_LINES_MAX:] = ["...", event.text] if len(warnings) > REPORT_LINES_MAX else [event.text]
 
     variables = session.variables | {"AWS_CA_BUNDLE": session.options.ca_bundle}

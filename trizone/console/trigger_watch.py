@@ -1,4 +1,7 @@
-"""Reads a table's triggers for an open page, with the user's own credentials."""
+"""Reads a table's triggers for an open page, with the user's own credentials.
+
+A trigger is a Lambda event source *mapping*, which passes the records of a stream to a function.
+"""
 
 from __future__ import annotations
 
@@ -19,7 +22,7 @@ READS_PER_SEARCH: Final = 15
 
 
 class TriggerWatch:
-    """`chosen` is the UUID of the mapping whose failure records are read; without one it is the first."""
+    """Polls one table. The page sets `chosen` to the UUID of the mapping whose failures to read, else the first's."""
 
     def __init__(self, session: ConsoleSession, table: str) -> None:
         self.chosen = ""
@@ -28,7 +31,11 @@ class TriggerWatch:
         self._reads = 0
 
     def read(self, stream: str, visible: slice) -> TableTriggers:
-        """`stream` is the table's newest. A status reads every shard, so only visible rows get one. Raises ApiError."""
+        """Return the table's mappings, the chosen one's failures, and the Kinesis destinations. Raises ApiError.
+
+        `stream` is the ARN of the table's newest stream, or "". A mapping's status reads every shard, so it is fetched
+        only for the chosen mapping and those in the `visible` rows.
+        """
         destinations = self._destinations()
         try:
             mappings = self._mappings(stream)
@@ -50,6 +57,7 @@ class TriggerWatch:
         return TableTriggers(destinations, mappings, chosen, failures)
 
     def _mappings(self, stream: str) -> list[Json]:
+        """List the mappings of the known streams. The first of every `READS_PER_SEARCH` calls searches all mappings."""
         if self._reads % READS_PER_SEARCH:
             streams = (self._streams | {stream}) - {""}
             found = [each for arn in streams for each in self._client.listed(EventSourceArn=arn)]

@@ -1,4 +1,8 @@
-"""The units and the monthly cost of a workload, with the reasons for them."""
+"""Computes the capacity units and the monthly cost of a workload, with sentences that explain them.
+
+The design lab's cost page calls `estimate_of` with its form's values. They become a design document with access
+patterns named `READ` and `WRITE`, which `checked` evaluates as `trizone design check` would.
+"""
 
 from __future__ import annotations
 
@@ -16,7 +20,7 @@ from trizone.dynamo.capacity import READ_UNIT_SIZE, WRITE_UNIT_SIZE, read_units,
 
 
 class UnitsView(NamedTuple):
-    """The units of one request, those of the peak, and how they come about."""
+    """The units of one request (`each`) and of a second at the `peak`, with sentences that explain them."""
 
     each: float
     peak: int
@@ -24,7 +28,7 @@ class UnitsView(NamedTuple):
 
 
 class CostEstimate(NamedTuple):
-    """`costs` are those of one region without the free tier, by table and index."""
+    """All that the cost page shows. `costs` are those of one region without the free tier, by table and index."""
 
     read: UnitsView
     write: UnitsView
@@ -43,6 +47,7 @@ class CostEstimate(NamedTuple):
     @property
     def advice(self) -> str:
         """Which mode is cheaper when."""
+        # `break_even` is the average use, as a fraction of the peak, at which both modes cost the same.
         if (point := self.bill.break_even) is None:
             return "Without paid requests on demand, there is no break-even point."
         if point == 0:
@@ -54,8 +59,9 @@ class CostEstimate(NamedTuple):
 
 @lru_cache(maxsize=CACHED)
 def estimate_of(inputs: CostInputs) -> CostEstimate:
-    """Blocks; raises ValueError."""
+    """Return the estimate for these inputs. Blocks, and raises ValueError if the workload is impossible."""
     _, report = checked(inputs.document())
+    # If any access pattern cannot be served, report the first.
     for each in report.failed:
         raise ValueError(f"{each.failure} {each.remedy}")
     use = BilledUse(
@@ -85,6 +91,7 @@ def estimate_of(inputs: CostInputs) -> CostEstimate:
 
 
 def _rounding(size: int, steps: float, step: int) -> str:
+    """Return a sentence on how `size` bytes round up to billing steps of `step` bytes."""
     verb = "is exactly" if size == steps * step else "rounds up to"
     return f"{number_text(size / KB, 3)} KB {verb} {counted(steps, 'step')} of {step // KB} KB."
 
@@ -103,6 +110,7 @@ def _read_reasons(inputs: CostInputs, read: PatternUse) -> list[str]:
 
 
 def _write_reasons(inputs: CostInputs, units: Units) -> list[str]:
+    """Explain the cost of one write. `units` has the table's units under `TABLE`, and those of each index."""
     size, own = inputs.item_bytes, units[TABLE]
     reasons = [_rounding(size, write_units(0, size), WRITE_UNIT_SIZE)]
     if inputs.write_type == "transaction":

@@ -1,4 +1,4 @@
-"""The numbers that users type."""
+"""Parses the numbers that users type into the design lab, and formats those that it shows."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ class NumberInput(NamedTuple):
     is_whole: bool = False
 
     def parse(self, text: str) -> float:
-        """Commas may only separate thousands. Raises ValueError."""
+        """Return the number in `text`, where commas may only separate thousands. Raises ValueError."""
         if _NUMBER.fullmatch(text := text.strip()):
             value = float(text.replace(",", ""))
             if self.low <= value <= self.high and (value.is_integer() or not self.is_whole):

@@ -1,4 +1,8 @@
-"""What all parts of the lab make of a design document: its report, its load, and the request for its table."""
+"""What all parts of the lab make of a design document: its report, its load, and the request for its table.
+
+A *design document* is the parsed form of a design file, which describes tables, their items and their access patterns.
+The console's design lab builds one from each state of a form.
+"""
 
 from __future__ import annotations
 
@@ -16,7 +20,7 @@ from trizone.data_tools.design.usage import PartitionLoad, figure
 from trizone.dynamo.definition.spec import TableSpec
 
 CACHED: Final = 128
-"""Outcomes of each kind. They hold no sample, so each has a few kilobytes."""
+"""The size of each LRU cache of the lab's results. They hold no sample items, so each has a few kilobytes."""
 Tone: TypeAlias = Literal["good", "warn", "bad"]
 
 
@@ -31,20 +35,24 @@ class LoadView(NamedTuple):
 
 
 def checked(document: Json) -> tuple[Prediction, DesignReport]:
-    """What `trizone design check` predicts. Blocks; raises DesignError."""
+    """Return the prediction and the report that `trizone design check` would make. Blocks; raises DesignError."""
     design = design_of(document)
     prediction = Prediction(Sample(design))
     return prediction, report_of(prediction.usage, design.prices, design.utilization)
 
 
 def write_loads(report: DesignReport) -> list[LoadView]:
-    """The table's first."""
+    """Return the judged write load of the table, followed by that of each global index."""
     loads = (each for each in report.loads if each.direction == "Write")
     return [load_view(each) for each in sorted(loads, key=lambda each: bool(each.index))]
 
 
 def load_view(load: PartitionLoad) -> LoadView:
-    """Judge the writes of a table or global index."""
+    """Judge the writes of a table or global index.
+
+    `load.partitions` has each partition's units a second, and `load.limit` is what one can take. A load is *hot* if a
+    single key exceeds that, or a partition does only because the keys spread unevenly.
+    """
     if load.is_hot:
         finding = hot_partition(load)
         return LoadView(load, "bad", "hot", finding.text, finding.remedy)
@@ -63,7 +71,7 @@ def key_value_label(key: str) -> str:
 
 
 def create_action(document: Json) -> ApiAction:
-    """For a document with one table. Raises DesignError."""
+    """Return the CreateTable request for the document's only table. Raises DesignError."""
     (table,) = design_of(document).tables.values()
     request = table_request(table)
     return ApiAction("CreateTable", request, TableSpec.from_request(request))

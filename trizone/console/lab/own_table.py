@@ -1,4 +1,9 @@
-"""Judges a choice of keys for one of the user's tables, by writing a sample of its items at a chosen rate."""
+"""Judges other keys for one of the user's tables, by simulating writes of its items at a chosen rate.
+
+The design lab reads a `TableSample` once, and calls `outcome` for each `KeyChoice`. Nothing is written to the table.
+Wherever an index is named, "" stands for the table itself, and `TRIAL_INDEX` for a global index that the user is trying
+out. An *entity* is a type of item, such as customer or order. *Sharding* spreads a partition key over several suffixes.
+"""
 
 from __future__ import annotations
 
@@ -24,7 +29,10 @@ SAMPLE_ITEMS: Final = 5_000
 ATTRIBUTES_MAX: Final = 50
 NAME_SIZE_MAX: Final = 255
 SHARDED_KEYS_MAX: Final = 200
-"""Quieter keys spread evenly without suffixes, and hashing all of theirs would take seconds."""
+"""Only this many of the busiest keys are sharded.
+
+Quieter keys spread evenly without suffixes, and hashing all of theirs would take seconds.
+"""
 TRIAL_INDEX: Final = "(new)"
 
 
@@ -36,7 +44,10 @@ class SampledItem(NamedTuple):
 
 
 class KeyChoice(NamedTuple):
-    """`entity` limits the writes to one type. `index_key` is the partition key of a further global index."""
+    """The keys and the writes a second to simulate. Empty strings stand for choices that were not made.
+
+    `entity` limits the writes to one type of item. `index_key` is the partition key of the trial index.
+    """
 
     partition_key: str
     sort_key: str
@@ -58,7 +69,11 @@ class AttributeLookup(NamedTuple):
 
 
 class KeyOutcome(NamedTuple):
-    """`keyless` items lack a valid key, and `overwritten` ones would be replaced by another with the same key."""
+    """The result of a simulation.
+
+    `keyless` counts the items that lack a valid key, and `overwritten` those that another with the same key would
+    replace.
+    """
 
     loads: list[LoadView]
     keyless: int
@@ -67,7 +82,10 @@ class KeyOutcome(NamedTuple):
 
 
 class TableSample:
-    """Reads the sample; the constructor raises ApiError and ValueError. `types` are those of the possible keys."""
+    """Items of a table, which the constructor reads. It raises ApiError and ValueError.
+
+    `types` maps each attribute that could be a key to S, N or B. `entities` has the entity of each of `items`.
+    """
 
     def __init__(self, send: Send, table: TableSpec) -> None:
         self.table = table
@@ -92,6 +110,7 @@ class TableSample:
         chosen = (each for each, name in zip(self.items, self.entities, strict=True) if choice.entity in ("", name))
         if not (written := self._having(key, chosen)):
             raise ValueError(f"None of the items to write has {' and '.join(key)}; choose other keys.")
+        # The attributes of the partition key, for the table and for each global index.
         sources = {"": (choice.partition_key,), **{each.name: each.keys.hash for each in self.table.global_indexes}}
         sources |= {TRIAL_INDEX: (choice.index_key,)} if choice.index_key else {}
         loads = [self._load(index, names, written, choice) for index, names in sources.items()]
@@ -100,7 +119,9 @@ class TableSample:
         return KeyOutcome(loads, len(self.items) - len(stored), len(stored) - distinct, lookups)
 
     def _sampled(self, item: Item) -> SampledItem:
+        """Reduce an item to what the simulation needs."""
         size = item_size(item)
+        # Only the sizes of the index entries matter, so the encoded forms are left empty.
         entries = {each.index.name: each.entry(b"", item, b"", size) for each in self._indexes}
         units = {name: write_units(0, entry.size) for name, entry in entries.items() if entry}
         names = nsmallest(ATTRIBUTES_MAX, (name for name in item if _could_be_key(item, name)))
@@ -108,10 +129,15 @@ class TableSample:
         return SampledItem({name: item[name] for name in names}, units | {"": write_units(0, size)})
 
     def _having(self, names: Sequence[str], items: Iterable[SampledItem]) -> list[SampledItem]:
+        """Return the items that have all these attributes, each with its type in `types`."""
         return [each for each in items if all(self.types[name] in each.scalars.get(name, ()) for name in names)]
 
     def _load(self, index: str, names: tuple[str, ...], written: list[SampledItem], choice: KeyChoice) -> LoadView:
+        """Judge the write load on the partitions of `index`, whose partition key has the attributes `names`."""
+        # Which of an item's `units` count here. Local indexes share the table's partitions, and the trial index is
+        # taken to hold whole items.
         charged = {"": ["", *(each.name for each in self.table.local_indexes)], TRIAL_INDEX: [""]}.get(index, [index])
+        # For each value of the partition key: one item that has it, and the units of all writes to it.
         by_key: dict[object, tuple[Item, list[float]]] = {}
         for item, units in self._having(names, written):
             by_key.setdefault(values_of(item, names), (item, []))[1].extend(units.get(each, 0) for each in charged)
@@ -127,6 +153,7 @@ class TableSample:
     def _lookup(
         self, name: str, sources: dict[str, tuple[str, ...]], stored: list[SampledItem], choice: KeyChoice
     ) -> AttributeLookup:
+        """Return how to find items by the attribute `name`: through a partition key in `sources`, or by a Scan."""
         having = self._having([name], stored)
         values = len({values_of(each.scalars, [name]) for each in having})
         returned = len(having) / (values or 1)

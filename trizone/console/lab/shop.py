@@ -1,4 +1,10 @@
-"""The food shop of the key simulator: what users choose, and the design document that follows from it."""
+"""The food shop of the key simulator: what users choose, and the design document that follows from it.
+
+A *design document* is the parsed form of a file for `trizone design`. It has `tables`, `entities` (recipes for
+generating items, where "{name}" inserts another attribute) and `patterns` (requests with their rates; `given` is what
+the caller knows). *Sharding* appends one of several suffixes to a partition key, at random or computed from the order's
+id.
+"""
 
 from __future__ import annotations
 
@@ -49,7 +55,7 @@ _ATTRIBUTES: Final[Json] = {
 
 @dataclass(frozen=True)
 class IndexChoice:
-    """Without a partition key it is a local index. With several `shards` its suffix is computed."""
+    """An index, which is local if `partition_key` is empty. With several `shards`, its suffix is computed."""
 
     partition_key: str
     sort_key: str = ""
@@ -59,7 +65,7 @@ class IndexChoice:
 
 @dataclass(frozen=True)
 class ShopChoice:
-    """`shards` count only with a `suffix`."""
+    """The user's keys, rate and indexes. `suffix` is a key of `SUFFIXES`; if it is empty, `shards` is ignored."""
 
     partition_key: str
     sort_key: str = ""
@@ -69,7 +75,7 @@ class ShopChoice:
     indexes: tuple[IndexChoice, ...] = ()
 
     def document(self, name: str = TABLE_NAME) -> Json:
-        """As a parsed design file. Raises ValueError."""
+        """Return the design document for a table of this name. Raises ValueError."""
         attributes = dict(_ATTRIBUTES)
         shards = self.shards if self.suffix else 1
         table = _keys(_sharded(attributes, self.partition_key, self.suffix, shards), self.sort_key, "The table")
@@ -80,6 +86,7 @@ class ShopChoice:
         patterns = {"Place an order": {"put": "order", "per_second": self.rate}}
         patterns |= {query: {"read": "order"} | members for query, members in QUERIES.items()}
         if shards > 1:
+            # Show what sharding costs a read of one known order. The index "" means the table itself.
             known = dict.fromkeys(filter(None, (self.partition_key, self.sort_key, "orderId")))
             patterns[BY_KEY] = {"read": "order", "given": list(known), "index": "", "per_second": 0}
         return {"tables": {name: table}, "entities": {"order": {"attributes": attributes}}, "patterns": patterns}
@@ -91,6 +98,7 @@ def _sharded(attributes: Json, name: str, suffix: str, shards: int) -> str:
         return name
     shard = f"{suffix}{shards}"
     attributes[shard] = {"shards": shards, "stored": False} | ({"of": "orderId"} if suffix == "computed" else {})
+    # For example, storeId_random4 = "{storeId}#{random4}".
     attributes[key := f"{name}_{shard}"] = f"{{{name}}}#{{{shard}}}"
     return key
 
@@ -102,6 +110,7 @@ def _keys(partition_key: str, sort_key: str, owner: str) -> dict[str, Any]:
 
 
 def _index(attributes: Json, table: Json, index: IndexChoice, number: int) -> Json:
+    """Return the document's entry for an index. A sharded key is added to `attributes`."""
     owner, projection = f"Index {number}", {"projection": index.projection}
     if index.partition_key:
         key = _sharded(attributes, index.partition_key, "computed", index.shards)

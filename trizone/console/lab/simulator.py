@@ -1,4 +1,9 @@
-"""Judges a choice of keys for the food shop: its load, its queries, and the challenge."""
+"""Judges a choice of keys for the food shop: its load, its queries, and the challenge.
+
+The shop is the design lab's example (`shop.py`), and the *challenge* is an exercise with the four goals in `_goals`.
+`checked` evaluates the design as `trizone design check` does. Its report has a `PatternUse` for each query (the
+operation that serves it, and the cost), and *findings*, which are warnings of several kinds.
+"""
 
 from __future__ import annotations
 
@@ -14,7 +19,10 @@ from trizone.data_tools.design.usage import DesignFinding, PatternUse
 
 
 class QueryVerdict(NamedTuple):
-    """`label` names the operation. `text` is the key condition of a query that is served, or else what is wrong."""
+    """How well the keys serve one query.
+
+    `label` names the operation. `text` is the key condition of a query that is served, or else what is wrong.
+    """
 
     use: PatternUse
     tone: Tone
@@ -37,7 +45,10 @@ class ChallengeGoal(NamedTuple):
 
 
 class ShopOutcome(NamedTuple):
-    """`overwrites` is None if the keys are unique. `sharding` says what the table's suffix does to reads."""
+    """All that the simulator shows.
+
+    `overwrites` is None if the keys are unique. `sharding` says what the table's suffix does to reads.
+    """
 
     loads: list[LoadView]
     overwrites: DesignFinding | None
@@ -66,7 +77,7 @@ class ShopOutcome(NamedTuple):
 
 @lru_cache(maxsize=CACHED)
 def shop_outcome(choice: ShopChoice) -> ShopOutcome:
-    """Blocks; raises ValueError."""
+    """Simulate the choice and judge it. Blocks; raises ValueError."""
     prediction, report = checked(choice.document())
     loads, uses = write_loads(report), {each.name: each for each in report.patterns}
     overwrites = next((each for each in report.findings if each.kind == "unique"), None)
@@ -79,8 +90,11 @@ def shop_outcome(choice: ShopChoice) -> ShopOutcome:
 
 
 def _verdict(use: PatternUse, prediction: Prediction, report: DesignReport) -> QueryVerdict:
+    """Judge one query, checking for the worst flaw first."""
     if use.operation == "Scan":
         return QueryVerdict(use, "bad", "Scan", "No key serves it.", use.remedy)
+    # `pattern.given` are the attributes that the caller knows; with `ignores_caller` the key uses none of them.
+    # `pattern.range` is the attribute wanted in a range, and `ranged` are those that the key condition limits so.
     plan = prediction.reads[use.name][0].plan
     if plan.ignores_caller:
         text = f"Its key says nothing of {plan.pattern.given[0]}, so it reads a whole partition."
@@ -115,6 +129,7 @@ def _goals(
 
 
 def _sharding(choice: ShopChoice, by_key: PatternUse | None) -> str:
+    """Describe what sharding costs reads. `by_key` is the read of one known order, or None without sharding."""
     if by_key is None:
         return ""
     why = "its suffix follows from orderId" if choice.suffix == "computed" else "its suffix could be any"

@@ -1,4 +1,9 @@
-"""The inputs of the calculator, its presets, and the design document that stands for them."""
+"""The inputs of the calculator, its presets, and the design document that stands for them.
+
+The design lab's cost calculator has no arithmetic of its own. It expresses its form as a *design document*, the parsed
+form of a file for `trizone design`: a table, synthetic items (`entities`), and requests with their rates (`patterns`).
+In a read pattern, `given` lists the attributes that the caller knows, and the index "" is the table.
+"""
 
 from __future__ import annotations
 
@@ -90,8 +95,9 @@ class CostInputs:
         return round(self.item_kb * KB)
 
     def document(self) -> Json:
-        """As a parsed design file, whose items have exactly the chosen size. Raises ValueError."""
+        """Return the design document, whose items have exactly the chosen size. Raises ValueError."""
         self._check()
+        # Index N has the partition key kN. All items share the key value "a", so that one Query reads them all.
         keys = {f"index{number}": f"k{number}" for number in range(1, self.indexes + 1)}
         held = {} if self.write_type == "sparse" else dict.fromkeys(keys.values(), "a")
         items = [self._item({"PK": "a", "SK": f"{number:04}"} | held) for number in range(self.items_per_read)]
@@ -118,6 +124,7 @@ class CostInputs:
             raise ValueError("Items without index keys are in no index: enter 0% of reads on indexes.")
 
     def _item(self, keys: dict[str, str]) -> dict[str, str]:
+        """Return an item with these keys, padded to `item_bytes`."""
         taken = item_size({name: {"S": value} for name, value in (keys | {"data": ""}).items()})
         return keys | {"data": "x" * (self.item_bytes - taken)}
 
@@ -131,7 +138,7 @@ class CostInputs:
         return kinds.get(self.write_type, {"put": "item"}) | {"per_second": self.writes}
 
     def _reads(self, keys: dict[str, str]) -> Json:
-        """The indexes share their reads equally, and are asked only for what they hold."""
+        """Return the read patterns. The indexes share their reads equally, and are asked only for what they hold."""
         share = self.index_percent / 100
         own = {"read": "item", "index": "", "given": ["PK"] if self.items_per_read > 1 else ["PK", "SK"]}
         mode = {"consistent": self.consistency == "strong", "transaction": self.consistency == "transaction"}
@@ -146,6 +153,7 @@ PRESETS: Final = {
     "The food shop": CostInputs(writes=1_500),
     "The shop with three indexes": CostInputs(reads=100, writes=1_500, indexes=3, index_percent=15),
     "A side project": CostInputs(reads=20, writes=5, average_percent=5, storage_gb=2, free_tier=True),
+    # The positional values are reads, writes, item_kb and average_percent.
     "A product catalogue": CostInputs(5_000, 20, 7, 40, indexes=1, index_percent=5, storage_gb=50, recovery=True),
     "Sessions in three regions": CostInputs(2_000, 500, 2, 25, consistency="strong", storage_gb=20, regions=3),
     "An archive of events": CostInputs(5, 100, 0.5, 60, items_per_read=50, storage_gb=5_000, table_class="infrequent"),
@@ -153,7 +161,7 @@ PRESETS: Final = {
 
 
 def inputs_of(fields: Mapping[str, Any], prices: Mapping[str, str]) -> CostInputs:
-    """From the values of the form's fields, by the names of their members. Raises ValueError."""
+    """Parse the form's values, which are named after the members of `CostInputs` and `Prices`. Raises ValueError."""
     numbers = {name: each.parse(fields[name]) for name, each in NUMBERS.items()}
     whole = {name: int(numbers[name]) for name, each in NUMBERS.items() if each.is_whole}
     given: dict[str, float | str] = {name: each.parse(prices[name]) for name, each in PRICES.items()}

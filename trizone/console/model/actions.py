@@ -1,4 +1,7 @@
-"""An action is one API request or command. The console sends it, and prints its equivalents from the same object."""
+"""The actions of the console's dialogs, each of which is one API request or one operator's command.
+
+The console carries an action out, and from the same object shows code that does the same, for the user to copy.
+"""
 
 from __future__ import annotations
 
@@ -15,7 +18,11 @@ Json: TypeAlias = dict[str, Any]
 
 @dataclass(frozen=True)
 class ApiAction:
-    """A request of the DynamoDB API. `result` is the table afterwards, if a template can express the action."""
+    """A request of the DynamoDB API.
+
+    `result` is the table's definition after the request, to be shown as CloudFormation and Terraform. It is None if
+    those cannot express the action.
+    """
 
     operation: str
     request: Json
@@ -24,14 +31,17 @@ class ApiAction:
 
 @dataclass(frozen=True)
 class CreateClusterBackup:
-    """Without a name, the backup is named after the date and time."""
+    """A request to back up all tables and settings. With an empty name, it is named after the date and time."""
 
     name: str
 
 
 @dataclass(frozen=True)
 class DeleteClusterBackup:
-    """Deletes the backups of all its tables too. Its time tells it from a later backup of that name."""
+    """A request to delete a cluster backup, with the backups of all its tables.
+
+    If `written`, its Unix time, is given, a later backup that has taken the name is not deleted.
+    """
 
     name: str
     written: float | None = None

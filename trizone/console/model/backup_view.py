@@ -1,4 +1,8 @@
-"""The backups of tables, and the cluster backups that group them."""
+"""Builds the rows of the Backups page.
+
+A *cluster backup* (or *group*) consists of one backup of each table, which cannot be deleted singly here. A cell with
+an `action` is a button, and the page receives that string when it is clicked.
+"""
 
 from __future__ import annotations
 
@@ -12,7 +16,11 @@ from trizone.console.model.cells import Cells, GridCell, badge, count_text, size
 
 
 class ClusterBackup(NamedTuple):
-    """`ids` are those of its tables' backups, which end their ARNs."""
+    """A cluster backup.
+
+    `ids` has the part after ":table/" of the ARN of each of its tables' backups. `stacks` counts its CloudFormation
+    stacks.
+    """
 
     name: str
     time: float
@@ -22,7 +30,7 @@ class ClusterBackup(NamedTuple):
 
 @dataclass(frozen=True)
 class BackupList:
-    """`listed` has BackupSummaries. `problem` says why the `groups` are unknown."""
+    """The summaries from ListBackups (`listed`) and the cluster backups, or the `problem` with reading those."""
 
     listed: Sequence[Json]
     groups: Sequence[ClusterBackup] = ()
@@ -33,6 +41,7 @@ class BackupList:
         return {id_: group.name for group in self.groups for id_ in group.ids}
 
     def _owner(self, backup: Json) -> str:
+        """Return the name of the cluster backup that includes this backup, or ""."""
         return self._owners.get(backup["BackupArn"].partition(":table/")[2], "")
 
     @cached_property
@@ -43,7 +52,7 @@ class BackupList:
         return found
 
     def members(self, group: str) -> list[Json]:
-        """The backups of this cluster backup, or for "" those of none."""
+        """Return the backups in this cluster backup, or for "" those that belong to none."""
         return self._members.get(group, [])
 
     def backup_row(self, backup: Json) -> Cells:

@@ -1,4 +1,8 @@
-"""The content of a table's Capacity tab."""
+"""The content of a table's Capacity tab.
+
+Throttling has two switches: the cluster's mode, and the table's own, which overrides it. `HotKeys.consumed` and
+`HotKeys.refused` have a pair of (read, write) units a second for each *step* of `CAPACITY_STEP_SECONDS`, oldest first.
+"""
 
 from __future__ import annotations
 
@@ -21,6 +25,7 @@ from trizone.dynamo.throughput_limits import ThrottlingPolicy
 
 HEADROOM_MAX: Final = 20
 """A limit that is more than this many times the traffic would flatten the chart, so only the legend has it."""
+# The labels of the limits that users set, by the limit's `cause`.
 _LIMIT_NAMES: Final = {"ProvisionedThroughput": "Provisioned", "MaxOnDemandThroughput": "Maximum"}
 
 
@@ -32,7 +37,7 @@ class TableThrottling(NamedTuple):
 
     @classmethod
     def of(cls, catalog: CatalogUpdate, name: str) -> TableThrottling:
-        """Raises ValueError."""
+        """Find the policy and the named table in the cluster's catalog. Raises ValueError if it lacks the table."""
         policy = POLICIES.get(merge_records({}, map(record_from_wire, catalog.records)), POLICY_ID)
         if (record := next((each for each in catalog.tables if each.name == name), None)) is None:
             raise ValueError(f"The cluster's catalog shows no table {name}")
@@ -45,17 +50,20 @@ class TableThrottling(NamedTuple):
 
     @property
     def switch(self) -> str:
-        """One of `SWITCHES`."""
+        """The table's own switch: "on", "off", or "default" to follow the cluster."""
         return self.table.throttling or "default"
 
     @property
     def summary(self) -> str:
-        """Both switches."""
+        """A line that shows the cluster's mode and the table's switch."""
         mode = "Off" if self.policy.mode == "off" else "DynamoDB's limits"
         return f"Cluster: {mode} · This table: {SWITCHES[self.switch]}"
 
     def limits(self, index_name: str, way: Direction) -> dict[str, float]:
-        """Units a second by name. While throttling is off, only those that the user has set."""
+        """Return the limits of an index, or for "" of the table, as units a second by label.
+
+        While throttling is off, only those that the user has set are returned.
+        """
         index = next((each for each in self.table.global_indexes if each.name == index_name), None)
         whole, partition = self.policy.table_limit(self.table, index, way), self.policy.partition_limit(way)
         if not self.is_on:
@@ -65,8 +73,9 @@ class TableThrottling(NamedTuple):
 
 
 def hot_key_rows(keys: Sequence[HotKey], total: float) -> Iterator[Cells]:
-    """Key, partition, rate, and share of `total`."""
+    """Yield a row for each key: its value, partition, rate, and share of `total`."""
     for each in keys:
+        # Nodes count only hashes, so `each.key` is None if no item has that hash.
         label = "start of a Scan" if each.scan_start else f"no item ({each.hash[:8]})"
         key = GridCell(key_text(each.key), "value fitted") if each.key else GridCell(label, "muted")
         yield [key, str(each.partition), rate_text(each.per_second), share(each.per_second / (total or 1))]
@@ -88,6 +97,7 @@ def capacity_chart(hot: HotKeys, limits: Mapping[str, float], way: Direction) ->
         {
             "name": name,
             "areaStyle": {"opacity": 0.15},
+            # The x axis is in seconds before now, so the newest step is at 0.
             "data": [[number * CAPACITY_STEP_SECONDS, step[at]] for number, step in enumerate(steps, 1 - len(steps))],
         }
         for name, steps in (("Used", hot.consumed), ("Throttled", hot.refused))

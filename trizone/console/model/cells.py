@@ -25,14 +25,16 @@ _BAD: Final = {
     "enable_failed",
     "remove",
 }
+# The states of a table whose encryption key cannot be used.
 _BAD_KEY: Final = {"locked", "inaccessible_encryption_credentials"}
 _INVISIBLE: Final = re.compile(r"[\x00-\x1f\x7f-\x9f\u200b\u202a-\u202e\u2066-\u2069\ufeff]")
 """Joiners are not among these, because emoji and several scripts need them."""
 
 
 class GridCell(msgspec.Struct, frozen=True, omit_defaults=True):
-    """`style` has CSS classes, and `bar` is a fraction. With `action` the cell is a button that sends that string.
+    """One cell of a table on a page.
 
+    `style` has CSS classes, and `bar` is a fraction. With `action` the cell is a button that sends that string.
     A cell may instead consist of `parts`, each of which may have a `label` above it.
     """
 
@@ -82,7 +84,7 @@ def count_text(count: int | None) -> str:
 
 
 def rate_text(rate: float | None) -> str:
-    """Two significant digits, so that a steady load does not redraw the page."""
+    """Format a rate with two significant digits, so that a steady load does not redraw the page."""
     if rate and rate < 0.1:
         return "< 0.1"
     return UNKNOWN if rate is None else f"{float(f'{rate:.2g}'):,.1f}".removesuffix(".0")

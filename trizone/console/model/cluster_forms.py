@@ -1,4 +1,9 @@
-"""The dialogs of operators: faults, splits, throttling and cluster backups."""
+"""The dialogs of operators: faults, splits, throttling and cluster backups.
+
+Each function that returns an `ActionForm` describes one dialog. Its `build` gets the fields' texts in order, then a
+list of rows for each repeatable group. It returns a `CommandAction`: the words of the equivalent `trizone` command, and
+the request to send. In a row, a cell with an `action` is a button that sends that string to the page.
+"""
 
 from __future__ import annotations
 
@@ -35,11 +40,15 @@ def _option_types() -> dict[str, inspect.Type]:
 
 
 _TYPES: Final = _option_types()
-"""Each option's type without None."""
+"""The type of each optional field of `Fault`, without its None. The bounds of numbers are in `ge` and `le`."""
 
 
 def add_fault(name: str, known: Mapping[str, Sequence[str]]) -> ActionForm:
-    """The form follows from the kind's options and their types. `known` suggests values by option."""
+    """Return the form that injects a fault of the kind `name`.
+
+    Each option of the kind becomes a field, or a group of attribute and value pairs if it is a mapping. `known` has
+    values to suggest, by option.
+    """
     kind = KINDS[name]
     mappings = [each for each in kind.options if isinstance(_TYPES[each], inspect.DictType)]
     plain = [each for each in kind.options if each not in mappings]
@@ -60,6 +69,7 @@ def add_fault(name: str, known: Mapping[str, Sequence[str]]) -> ActionForm:
     pair = (FormField("Attribute", required=True), FormField("Value", required=True))
     groups = [FieldGroup(f"{each} attribute", pair, 2) for each in mappings]
     summary = f"{kind.summary[0].upper()}{kind.summary[1:]}."
+    # A kind without a duration is a single event, so its summary is shown as a warning.
     if "seconds" not in plain:
         return ActionForm(f"Add {name}", build, fields, f"{summary} Clearing does not undo this.", groups=groups)
     summary += f" Name a {' or a '.join(kind.either)}." if kind.either else ""
@@ -76,6 +86,7 @@ def _fault_field(kind: FaultKind, option: str, known: Sequence[str]) -> FormFiel
 
 
 def _parsed(option: str, text: str) -> object:
+    """Convert a field's text to the option's type, and check its bounds. Raises ValueError."""
     label, type_ = option.capitalize(), _TYPES[option]
     if isinstance(type_, inspect.IntType):
         return whole_number(label, text, type_.le or sys.maxsize)
@@ -91,7 +102,7 @@ def _parsed(option: str, text: str) -> object:
 
 
 def clear_faults(id_: int | None) -> CommandAction:
-    """Ends one fault or all."""
+    """Return the action that ends the fault with this id, or all faults for None."""
     return CommandAction(("fault", "clear", *([] if id_ is None else [str(id_)])), ClearFaults(id_))
 
 
@@ -111,7 +122,7 @@ def kind_rows() -> list[Cells]:
 
 
 def split_partition(tables: Sequence[str], table: str = "", partition: str = "") -> ActionForm:
-    """Orders a split, which then appears as a job."""
+    """Return the form that orders a split, which then appears as a job."""
 
     def build(name: str, id_: str, at: str) -> CommandAction:
         number = whole_number("Partition", id_) if id_.strip() else 0
@@ -128,7 +139,7 @@ def split_partition(tables: Sequence[str], table: str = "", partition: str = "")
 
 
 def switch_throttling(mode: str) -> ActionForm:
-    """Turns the cluster's mode into the other one."""
+    """Return the form that toggles the cluster's throttling, whose current mode is `mode`."""
     wanted: Mode = "dynamodb" if mode == "off" else "off"
     action = CommandAction(("throttling", wanted), Throttling(wanted))
     if wanted == "off":
@@ -138,7 +149,7 @@ def switch_throttling(mode: str) -> ActionForm:
 
 
 def throttle_table(name: str, switch: str) -> ActionForm:
-    """The table's own switch, which also holds for its indexes."""
+    """Return the form that overrides the cluster's throttling for a table and its indexes."""
 
     def build(wanted: Literal["on", "off", "default"]) -> CommandAction:
         return CommandAction(("table", "throttle", "--", name, wanted), ThrottleTable(name, wanted))

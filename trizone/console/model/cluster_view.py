@@ -1,4 +1,9 @@
-"""The cluster page's content, from a status and the active faults."""
+"""The cluster page's content, from a status and the active faults.
+
+A partition's `table` is "TABLE" or "TABLE/INDEX", and empty for an internal table. `status.silent` has the addresses of
+the processes that did not answer. A replica with the role "log" keeps only the log and no items, and a "learner" is
+still catching up. An *impaired* node answers but works badly. *Auto-admin* is the control plane.
+"""
 
 from __future__ import annotations
 
@@ -39,7 +44,10 @@ _CLOCK_ROLES: Final = ("router", "autoadmin", "replicator")
 
 
 class ReplicaChip(NamedTuple):
-    """`role` is leader, follower, joining or absent. The partitions of a table share a `colour`."""
+    """The small box that stands for a replica on its node's card.
+
+    `role` is leader, follower, joining or absent. The partitions of a table share a `colour`.
+    """
 
     partition: int
     table: str
@@ -48,7 +56,10 @@ class ReplicaChip(NamedTuple):
 
 
 class NodeSummary(NamedTuple):
-    """`chips` are the first of its `replicas`. `load` is the units a second of the partitions that it leads."""
+    """The content of a storage node's card.
+
+    `chips` show the first of its `replicas`. `load` is the units a second of the partitions that it leads.
+    """
 
     zone: str
     state: str
@@ -76,6 +87,7 @@ class ClusterPicture:
     def nodes(self) -> dict[str, NodeSummary]:
         """The storage nodes by name."""
         hosted: defaultdict[str, list[tuple[PartitionStatus, str]]] = defaultdict(list)
+        # Internal tables come last, so that the users' tables get the limited number of chips.
         for partition in sorted(self.status.partitions, key=lambda each: not each.table):
             for replica in partition.replicas:
                 hosted[replica.node].append((partition, replica.role))
@@ -134,19 +146,22 @@ class ClusterPicture:
 
     @cached_property
     def layout(self) -> object:
-        """Equal for pictures that differ only in load and sizes."""
+        """A value to compare pictures by. It is equal for those that differ only in load and sizes."""
         partitions = [(each.partition, each.leader, each.state) for each in self.status.partitions]
         return partitions, self.status.silent, self.health, list(self.work_rows()), list(self.service_rows())
 
     @cached_property
     def refresh_s(self) -> float:
-        """A survey costs the nodes time for each partition, so a large, busy and healthy cluster gets fewer."""
+        """The seconds until the status should be read again.
+
+        That costs the nodes time for each partition, so a large, busy and healthy cluster is asked less often.
+        """
         if self.health != "ok" or not self.busy:
             return REFRESH_S
         return max(REFRESH_S, REFRESH_PER_PARTITION_S * len(self.status.partitions))
 
     def names(self) -> dict[str, list[str]]:
-        """What the options of faults may name."""
+        """Return the values to suggest in the dialog that adds a fault, by option."""
         return {
             "table": [each.name for each in self.status.tables],
             "index": sorted({name.partition("/")[2] for name in self.splittable()} - {""}),
@@ -259,4 +274,5 @@ def _role(reported: str, leads: bool) -> str:
 
 
 def _units(partitions: Sequence[PartitionStatus]) -> tuple[float, float]:
+    """Return the total read units and write units a second."""
     return sum(each.read_units or 0 for each in partitions), sum(each.write_units or 0 for each in partitions)

@@ -1,4 +1,8 @@
-"""The content of a table's Model tab: its entity types, and its items grouped by partition key."""
+"""The content of a table's Model tab: its entity types, and its items grouped by partition key.
+
+An *entity type* is a kind of item, such as customer or order, which `EntityTypes` infers. A *collection* is the items
+that share a partition key. Here it is a list of positions in `DataModel.items`, and `at` is one such position.
+"""
 
 from __future__ import annotations
 
@@ -25,7 +29,10 @@ EXAMPLES_MAX: Final = 5
 
 
 class ItemPreview(NamedTuple):
-    """`item` has its exact keys, and for other attributes their type and text. `omitted` counts further ones."""
+    """An item, shortened for display.
+
+    Its keys are exact, and other attributes are {type: display text}. `omitted` counts those that were left out.
+    """
 
     item: Item
     omitted: int
@@ -33,6 +40,7 @@ class ItemPreview(NamedTuple):
     @classmethod
     def of(cls, keys: Collection[str], item: Item) -> ItemPreview:
         """Shorten an item, except for the attributes in `keys`."""
+        # Prefer attributes with "type" in their name, which may tell the entity type.
         others = nsmallest(ATTRIBUTES_MAX, item.keys() - keys, key=lambda name: ("type" not in name.lower(), name))
         kept = {name[:CELL_LENGTH_MAX]: {next(iter(item[name])): value_text(item[name])} for name in others}
         kept |= {name: item[name] for name in keys}
@@ -40,7 +48,10 @@ class ItemPreview(NamedTuple):
 
 
 class DataModel:
-    """Groups items by the keys of the table or of its `index`. The rows' actions are positions in `items`."""
+    """The tab's rows, with the items grouped by the keys of the table or of its `index`.
+
+    A click on a key sends the page "collection N" or "item N", where N is a position in `items`.
+    """
 
     def __init__(
         self,
@@ -57,6 +68,7 @@ class DataModel:
             previews, key=lambda each: [encode_sort(*kind_and_content(each.item[name])) for name in keys.attributes]
         )
         self.items = [each.item for each in self._previews]
+        # The name of each item's entity type.
         self._names = list(map(types.name_of, self.items))
         self._colours = {name: at % COLOURS for at, name in enumerate(dict.fromkeys([*types.names, *self._names]))}
         collections: defaultdict[Hashable, list[int]] = defaultdict(list)
@@ -68,7 +80,10 @@ class DataModel:
         self.type_rows = list(map(self._type_row, sorted(set(self._names))))
 
     def _varied(self, collections: Collection[list[int]]) -> list[list[int]]:
-        """Let each combination of types take turns, so that a thousand customers do not hide the products."""
+        """Order the collections so that a thousand customers do not hide the products.
+
+        Each combination of entity types takes turns, with three collections in a turn.
+        """
         seen: Counter[frozenset[str]] = Counter()
 
         def turn(collection: list[int]) -> int:
@@ -78,6 +93,7 @@ class DataModel:
         return sorted(collections, key=turn)
 
     def _collection_rows(self, collection: list[int], limit: int) -> Iterator[Cells]:
+        """Yield a row for each item of the collection, up to `limit` of each entity type."""
         first, seen, shown = collection[0], Counter[str](), []
         for at in collection:
             seen[self._names[at]] += 1

@@ -1,4 +1,9 @@
-"""The dialogs that change tables and backups: their fields, and the request that the fields' values make."""
+"""The dialogs that change tables and backups: their fields, and the request that the fields' values make.
+
+Each `ActionForm` describes a dialog for `FormDialog` to draw. Values are passed by position, so the parameters of a
+form's `build` follow the order of its fields. A key is always the four values of `_KEY_FIELDS`. Zero provisioned units
+mean on-demand capacity. The last argument of `ApiAction` is the table afterwards, which is shown as a template.
+"""
 
 from __future__ import annotations
 
@@ -54,8 +59,9 @@ class FieldGroup:
 
 @dataclass(frozen=True)
 class ActionForm:
-    """`build` takes the fields' values in order, then each group's list of values, and may raise ValueError.
+    """The description of a dialog.
 
+    `build` takes the fields' values in order, then each group's list of values, and may raise ValueError.
     A `warning` marks the action as destructive. The user must type `confirmation`.
     """
 
@@ -122,6 +128,8 @@ def new_table(name: str, view: Any, *values: Any) -> ApiAction:
     """Build the request of the `create_table` form. The values after the keys may be left out."""
     key, (mode, read, write, local, global_) = values[:4], values[4:] or (ON_DEMAND, "", "", (), ())
     types: dict[str, ScalarType] = {}
+    # A local index's values are name, projection, sort key, its type, and included attributes. It gets the table's
+    # partition key and type (`key[:2]`), and no units.
     table = TableSpec(
         keys=_key(types, *key),
         local_indexes=tuple(_index(types, *each[:2], *key[:2], *each[2:4], "", "", each[4]) for each in local),
@@ -156,10 +164,12 @@ def delete_table(table: TableSpec) -> ActionForm:
 def create_index(table: TableSpec) -> ActionForm:
     """Return the form that adds a global index. It asks for units if the table has some."""
     mode, *units = capacity_fields(table.throughput)
+    # This form has no Capacity field for the units to depend on.
     units = [replace(each, when=None) for each in units] if mode.default == PROVISIONED else []
 
     def build(*values: str) -> ApiAction:
         types = dict(table.attribute_types)
+        # Without fields for the units, empty ones go before the last value, the included attributes.
         index = _index(types, *values[:-1], *(() if units else ("", "")), values[-1])
         after = replace(table, attribute_types=types, global_indexes=(*table.global_indexes, index))
         return _add_index(after, "GlobalSecondaryIndexUpdates", index)
@@ -252,7 +262,7 @@ def switch_recovery(table: TableSpec) -> ActionForm:
 
 
 def create_backup(table: TableSpec) -> ActionForm:
-    """An on-demand backup."""
+    """Return the form that creates an on-demand backup."""
     return ActionForm(
         "Create backup",
         lambda name: ApiAction("CreateBackup", {"TableName": table.name, "BackupName": name.strip()}),
@@ -261,13 +271,13 @@ def create_backup(table: TableSpec) -> ActionForm:
 
 
 def delete_backup(arn: str) -> ActionForm:
-    """Deletes one backup."""
+    """Return the form that deletes one backup."""
     action = ApiAction("DeleteBackup", {"BackupArn": arn})
     return ActionForm("Delete backup", lambda: action, warning="A deleted backup cannot be restored.")
 
 
 def restore_backup(arn: str) -> ActionForm:
-    """Restores into a new table."""
+    """Return the form that restores a backup into a new table."""
     return ActionForm(
         "Restore backup",
         lambda name: ApiAction("RestoreTableFromBackup", {"TargetTableName": name.strip(), "BackupArn": arn}),
@@ -276,7 +286,7 @@ def restore_backup(arn: str) -> ActionForm:
 
 
 def restore_to_time(table: TableSpec) -> ActionForm:
-    """Restores into a new table."""
+    """Return the form that restores the table's state at a point in time into a new table."""
 
     def build(name: str, time: str) -> ApiAction:
         when: Json = {"RestoreDateTime": _unix_time(time)} if time.strip() else {"UseLatestRestorableTime": True}

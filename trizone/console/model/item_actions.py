@@ -29,10 +29,14 @@ OPERATORS: Final = KEY_OPERATORS | {
 RESULTS_MAX: Final = 100
 EXPRESSION_ATTRIBUTES_MAX: Final = 100
 """An expression has at most 4 KB, so wider items use the legacy parameters."""
+# Parts of a PartiQL statement: white space and comments, and a quoted or bare name.
 _GAP: Final = r"(?>\s|--[^\r\n]*|/\*.*?\*/)*+"
 _NAME: Final = r'(?>"[^"]*"|\w+)'
 _PLAIN_SELECT: Final = rf"(?is){_GAP}select\b{_GAP}(?:\*|{_NAME}(?:{_GAP},{_GAP}{_NAME})*+){_GAP}from\b{_GAP}({_NAME})"
-"""Its columns are whole attributes. That of a path, such as parent.id, is named id and could pass for the key."""
+"""Matches a SELECT of whole attributes, and captures the table's name.
+
+Paths are excluded: the column of parent.id is named id, and could be mistaken for the key.
+"""
 
 
 @dataclass
@@ -52,6 +56,8 @@ class Criterion:
 
 
 class _Aliases(Placeholders):
+    """Builds conditions. `fill` puts placeholders into a template, and `request` adds their definitions."""
+
     def matching(self, criteria: Sequence[Criterion]) -> str:
         return " AND ".join(
             self.fill(OPERATORS[each.operator], each.name, *(parse_value(each.kind, text) for text in each.operands))
@@ -59,6 +65,7 @@ class _Aliases(Placeholders):
         )
 
     def unchanged(self, old: Item, added: Sequence[str] = ()) -> str:
+        """Return the condition that the attributes of `old` have their values, and those in `added` are absent."""
         equal = [self.fill(OPERATORS["="], name, value) for name, value in old.items()]
         return " AND ".join(equal + [self.fill(OPERATORS["does not exist"], name) for name in added])
 
@@ -66,7 +73,7 @@ class _Aliases(Placeholders):
 def search(
     table: TableSpec, index: str, keys: Sequence[Criterion], filters: Sequence[Criterion], *, descending: bool
 ) -> ApiAction:
-    """A Query if the partition key has a value, otherwise a Scan. Raises ValueError and ApiError."""
+    """Return a Query if the partition key has a value, otherwise a Scan. Raises ValueError and ApiError."""
     if any(each.value and not each.name for each in filters):
         raise ValueError("A filter needs the name of an attribute")
     keys, filters = [each for each in keys if any(each.operands)], [each for each in filters if each.name]
@@ -85,7 +92,11 @@ def search(
 
 
 def search_vectors(table: TableSpec, index: str, vector: str, top: str, values: Mapping[str, str]) -> ApiAction:
-    """`values` are by attribute of the search schema, and empty ones do not filter. Raises ValueError and ApiError."""
+    """Return the request for the `top` items nearest to `vector`.
+
+    `values` are those that the index's partition key and filter attributes must have; empty ones do not filter. Raises
+    ValueError and ApiError.
+    """
     numbers, dimensions = parse_vector(vector), table.vector_spaces[index].dimensions
     if not numbers:
         raise ValueError(f"Enter a vector of {counted(dimensions, 'number')}, or take that of an item")
@@ -118,7 +129,7 @@ def scan_keys(table: TableSpec) -> ApiAction:
 
 
 def is_read(action: ApiAction) -> bool:
-    """Whether a search may be repeated: a PartiQL statement may write."""
+    """Return whether a search only reads, and so may be repeated. Only a PartiQL statement can write."""
     statement = action.request.get("Statement", "SELECT")
     return bool(re.match(rf"(?is){_GAP}select\b", statement))
 
@@ -132,7 +143,7 @@ def reads_table(action: ApiAction, name: str) -> bool:
 
 
 def key_of(table: TableSpec, item: Item) -> Item:
-    """Raises ValueError."""
+    """Return the item's key attributes. Raises ValueError if one is missing."""
     if missing := table.key().keys() - item.keys():
         raise ValueError(f"The item needs the key attribute {min(missing)!r}")
     return {name: item[name] for name in table.key()}
@@ -144,7 +155,7 @@ def get_item(table: TableSpec, item: Item) -> ApiAction:
 
 
 def create_item(table: TableSpec, item: Item) -> ApiAction:
-    """Fails if the key exists."""
+    """Return a PutItem that fails if the key exists."""
     aliases = _Aliases()
     condition = aliases.unchanged({}, list(key_of(table, item))[:1])
     return ApiAction(
@@ -153,7 +164,11 @@ def create_item(table: TableSpec, item: Item) -> ApiAction:
 
 
 def update_item(table: TableSpec, old: Item, new: Item) -> ApiAction:
-    """Fails if an attribute of either version has changed. No condition sees other new attributes, so it keeps them."""
+    """Return an UpdateItem that turns `old` into `new`.
+
+    It fails if someone has meanwhile changed an attribute that either version names. No condition can detect other new
+    attributes, so the update keeps them.
+    """
     request: Json = {"TableName": table.name, "Key": key_of(table, new)}
     if request["Key"] != key_of(table, old):
         raise ValueError("A key cannot change; use Duplicate to save the item under another key")
@@ -170,12 +185,13 @@ def update_item(table: TableSpec, old: Item, new: Item) -> ApiAction:
 
 
 def delete_item(table: TableSpec, old: Item) -> ApiAction:
-    """Fails if one of the item's attributes has changed."""
+    """Return a DeleteItem that fails if one of the item's attributes has changed."""
     aliases, wide = _Aliases(), len(old) > EXPRESSION_ATTRIBUTES_MAX
     condition = _expected(old, ()) if wide else aliases.request(ConditionExpression=aliases.unchanged(old))
     return ApiAction("DeleteItem", {"TableName": table.name, "Key": key_of(table, old)} | condition)
 
 
 def _expected(old: Item, added: Sequence[str]) -> Json:
+    """Return the condition of `_Aliases.unchanged` as the legacy parameter Expected."""
     equal: Json = {name: {"Value": value} for name, value in old.items()}
     return {"Expected": equal | {name: {"Exists": False} for name in added}}

@@ -1,4 +1,9 @@
-"""Cuts a search's results into pages of equal length, with bounded work for each."""
+"""Cuts a search's results into pages of equal length, with bounded work for each.
+
+A *search* is a Query, Scan or PartiQL SELECT. With a filter, a response may hold any number of items. A page may
+therefore take several requests, or end within a response; the next page then repeats that request and skips the items
+already shown.
+"""
 
 from __future__ import annotations
 
@@ -17,7 +22,11 @@ Send: TypeAlias = Callable[[ApiAction], Json]
 
 @dataclass(frozen=True)
 class PageStart:
-    """The request's continuation, and how many items of its response belong to earlier pages."""
+    """Where a page begins.
+
+    `members` has the request's ExclusiveStartKey or NextToken, and `skip` counts the items of its response that belong
+    to earlier pages.
+    """
 
     members: Json = field(default_factory=dict)
     skip: int = 0
@@ -25,7 +34,7 @@ class PageStart:
 
 @dataclass
 class ResultPage:
-    """`following` is None on the last page. A short page before it has reached `PAGE_REQUESTS_MAX`."""
+    """One page. `following` is None on the last; any other is short only if it took `PAGE_REQUESTS_MAX` requests."""
 
     following: PageStart | None
     items: list[Item] = field(default_factory=list)
@@ -61,6 +70,7 @@ def all_items(send: Send, action: ApiAction) -> Iterator[Item]:
 
 
 def _after(response: Json) -> PageStart | None:
+    """Return where the search continues, or None at its end. Only Query and Scan responses have a Count."""
     if token := response.get("NextToken"):
         return PageStart({"NextToken": token})
     if "Count" in response and (key := response.get("LastEvaluatedKey")):  # PartiQL continues only by its token

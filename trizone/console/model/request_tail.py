@@ -1,4 +1,9 @@
-"""The latest requests of the routers behind an endpoint, and the totals of each shape of request."""
+"""The latest requests of the routers behind an endpoint, and the totals of each shape of request.
+
+The Requests page polls the routers' feeds through a `RequestTail`. A `RequestRecord` has one *part* for each table that
+the request touches. A part's *shape* is its expressions with ? for each value, and its *source* is its table or index.
+In a row, a cell with an `action` is a button; here that is the text which a click shows.
+"""
 
 from __future__ import annotations
 
@@ -58,7 +63,10 @@ class ShapeTotals:
 
 
 class RequestTail:
-    """`records` are newest first, and `shapes` dearest first. `fetch` takes the cursors, joined by dots."""
+    """Collects polled requests: `records` has the newest first, and `shapes` the most expensive first.
+
+    `fetch` takes the position reached in each router's feed, joined by dots, and returns one router's new requests.
+    """
 
     def __init__(self, fetch: Callable[[str], FeedPage]) -> None:
         self.captures_values = True
@@ -68,7 +76,10 @@ class RequestTail:
 
     @property
     def polls_due(self) -> int:
-        """How often to poll in one go. Each poll reaches one router by chance, and only then does that one record."""
+        """How many polls to make in one go: one for each known router, or the maximum while none is known.
+
+        Each poll reaches one router by chance, and a router records requests only once it is polled.
+        """
         return min(len(self._cursors.by_feed) or POLLS_MAX, POLLS_MAX)
 
     def clear(self) -> None:
@@ -90,6 +101,7 @@ class RequestTail:
         self.shapes = sorted(self._totals.values(), key=lambda each: -each.microdollars)
         if new := [each for each in page.requests if each.matches(table or None, errors=errors)]:
             newest = sorted(new + self.records, key=lambda each: -each.time)[:RECORDS_KEPT]
+            # Keep the newest records whose weights, which grow with their size, add up to at most the limit.
             self.records = newest[: sum(total <= RECORDS_KEPT for total in accumulate(each.weight for each in newest))]
 
     def _totals_of(self, operation: str, part: RequestPart) -> ShapeTotals:
@@ -155,6 +167,7 @@ def shape_row(totals: ShapeTotals, all_shapes: Sequence[ShapeTotals]) -> Cells:
 
 
 def _asked(part: RequestPart) -> list[GridCell]:
+    """Return the cells that show what a part asked for: its number of items, first key, and expression."""
     if part.is_hidden:
         return [GridCell(HIDDEN, "muted")]
     text = part.expression or part.shape

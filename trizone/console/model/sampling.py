@@ -1,4 +1,8 @@
-"""Reads a bounded sample of a table or index, and sorts its items into entity types."""
+"""Reads a bounded sample of a table or index, and sorts its items into entity types.
+
+An *entity type* is a kind of item in a table that holds several, such as customers and orders. It is inferred from an
+attribute that names the type, or from key prefixes such as ORDER#.
+"""
 
 from __future__ import annotations
 
@@ -22,7 +26,8 @@ from trizone.dynamo.throttling import PROVISIONED_EXCEEDED, THROTTLING
 from trizone.dynamo.values import Item
 
 SEGMENTS: Final = 8
-"""A Scan goes by hash, so its beginning would show one partition, or even one key."""
+"""A Scan is sampled in this many segments: it goes by hash, so its start would show one partition, or even one key."""
+# A round reads one page of each unfinished segment. Pages are sized so that this many rounds fill the sample.
 ROUNDS: Final = 5
 UNITS_MAX: Final = 2_000
 """No further round starts after so many read units: 8 MB of a table."""
@@ -71,6 +76,7 @@ class EntityTypes:
         self._keys, self._attribute, self._pattern = keys, type_attribute(items), prefix_pattern(items, keys)
         self._by_key: dict[Hashable, str] = {}
         self._by_prefixes: defaultdict[Hashable, set[str]] = defaultdict(set)
+        # The empty strings say that no item comes with a type already assigned.
         groups = entities_in(items, [""] * len(items), keys)
         for label, members in groups.items():
             name = label or self._shared_name(members) or ("other" if len(groups) > 1 else "item")
@@ -78,10 +84,15 @@ class EntityTypes:
                 self._by_key[values_of(item, keys.attributes)] = name
                 self._by_prefixes[key_prefixes(item, keys, self._pattern)].add(name)
         self.names = sorted(set(self._by_key.values()))
+        # The type attribute is trusted for other items only if all its values in the sample became names of types.
         self._follows_attribute = {"", *self.names}.issuperset(map(self._declared, items))
 
     def name_of(self, item: Item) -> str:
-        """Return the type of any item or index entry of the table."""
+        """Return the type of any item or index entry of the table.
+
+        That is the type of the sampled item with this key, or else the one that the item declares, or else the only one
+        whose keys have the same prefixes.
+        """
         if name := self._by_key.get(values_of(item, self._keys.attributes)):
             return name
         if self._follows_attribute and (name := self._declared(item)):
@@ -90,6 +101,7 @@ class EntityTypes:
         return min(alike) if len(alike) == 1 else "unknown"
 
     def _declared(self, item: Item) -> str:
+        """Return the value of the item's type attribute, or ""."""
         return str(item.get(self._attribute, {}).get("S", ""))[:NAME_LENGTH_MAX]
 
     def _shared_name(self, items: Sequence[Item]) -> str:

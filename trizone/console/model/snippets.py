@@ -1,4 +1,7 @@
-"""An action as a complete AWS CLI command, Python program or JavaScript module."""
+"""Prints a console's API request as a complete AWS CLI command, Python program or JavaScript module.
+
+With `options.signed` the code relies on the user's own AWS credentials. Otherwise it has dummy ones.
+"""
 
 from __future__ import annotations
 
@@ -19,7 +22,7 @@ COMMAND_BYTES_MAX: Final = 100_000
 
 
 def snippets(action: ApiAction, options: ClientOptions) -> dict[str, str]:
-    """The code by the name of its tool."""
+    """Return the code by the name of its tool, with templates if `action.result` has the resulting table."""
     found = {"AWS CLI": _cli(action, options), "boto3": _boto3(action, options), "JavaScript": _node(action, options)}
     if action.result is not None:
         found |= {"CloudFormation": cloudformation(action.result), "Terraform": terraform(action.result, options)}
@@ -45,6 +48,7 @@ def _cli(action: ApiAction, options: ClientOptions) -> str:
     lines.append(f"  {_option('EndpointUrl', options.endpoint)} {_option('Region', options.region)}")
     if options.ca_bundle:
         lines.append(f"  {_option('CaBundle', options.ca_bundle)}")
+    # The two differ exactly if the request has binary values.
     if _with_bytes(action.request) != action.request:
         lines.append("  --cli-binary-format base64")  # version 1 refuses this, instead of encoding the values twice
     whole = json.dumps(action.request)
@@ -127,6 +131,8 @@ def _javascript_name(name: str) -> str:
 
 
 class _Language(NamedTuple):
+    """How a language writes an object's keys (`name`), its scalars, and one level of indentation (`step`)."""
+
     name: Callable[[str], str]
     scalar: Callable[[object], str]
     step: str
@@ -137,6 +143,7 @@ _JAVASCRIPT: Final = _Language(_javascript_name, _javascript_scalar, "  ")
 
 
 def _literal(value: object, language: _Language, indent: str) -> str:
+    """Return a value as source code, on one line if that fits."""
     inner = indent + language.step
     if isinstance(value, dict):
         ends, parts = (
@@ -177,4 +184,5 @@ def _service(action: ApiAction) -> str:
 
 
 def _words(name: str, separator: str) -> str:
+    """Convert CamelCase to lower-case words with this separator."""
     return re.sub(r"(?<=[a-z])(?=[A-Z])", separator, name).lower()

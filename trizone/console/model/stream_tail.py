@@ -1,4 +1,8 @@
-"""Follows a stream's open shards and their children, and keeps the newest records."""
+"""Follows a stream's open shards and their children, and keeps the newest records.
+
+The console's Stream tab calls `poll` regularly. The base class, `StreamReader`, lists the shards (`_list`), keeps its
+position in each (`checkpoints`), and calls `_page` for each shard during `read`.
+"""
 
 from __future__ import annotations
 
@@ -19,7 +23,10 @@ CHANGES_SHOWN: Final = 5
 
 
 class StreamTail(StreamReader):
-    """A shard with more new records than one read returns is resumed at its end, which sets `skipped`."""
+    """A reader that skips records rather than fall behind.
+
+    A shard with more new records than one read returns is resumed at its end, which sets `skipped`.
+    """
 
     def __init__(self, send: Send, arn: str) -> None:
         super().__init__(lambda operation, request: send(ApiAction(operation, request)), arn)
@@ -29,6 +36,7 @@ class StreamTail(StreamReader):
 
     def poll(self) -> None:
         """Read each shard once. Raises ApiError, after which the next poll continues."""
+        # The first poll starts at the stream's current end.
         self.checkpoints = self.checkpoints or latest(self._list())
         new: list[Json] = []
         try:
@@ -40,6 +48,7 @@ class StreamTail(StreamReader):
             self.records = records[:RECORDS_KEPT]
 
     def _page(self, shard: str, limit: int = 0) -> tuple[list[Json], str | None]:
+        """Return a shard's next records and its next iterator. The caller's `limit` is ignored."""
         limit = RECORDS_KEPT if self._busy.get(shard) else READ_LIMIT
         try:
             records, following = super()._page(shard, limit)
@@ -67,6 +76,7 @@ def record_row(record: Json) -> Cells:
     ]
     return [
         GridCell(key_text(change["Keys"]), "value fitted", action=record["eventID"]),
+        # Only deletions by the time to live have a userIdentity.
         badge("expired" if "userIdentity" in record else record["eventName"]),
         GridCell(", ".join([*parts, "…"] if names[CHANGES_SHOWN:] else parts), "value fitted"),
         time_text(change["ApproximateCreationDateTime"]),

@@ -1,4 +1,10 @@
-"""The dialogs that change a table's capacity, protection, tags and replicas, and that delete items."""
+"""The dialogs that change a table's capacity, protection, tags and replicas, and that delete items.
+
+A form's `build` gets the texts of its fields in order, and returns the request together with the table's definition
+`after` it. An on-demand maximum of -1 means none. `table.replicas` lists the regions of a global table, this one first,
+and is empty for other tables. A *strong* table is strongly consistent across three regions, one of which may be a
+*witness* that serves no items.
+"""
 
 from __future__ import annotations
 
@@ -131,6 +137,7 @@ def add_replica(table: TableSpec, home: str, known: Sequence[str]) -> ActionForm
         return update_table(after, members)
 
     free = [each for each in known if each not in (home, *table.replicas)]
+    # Suggest the first two unused regions, as far as there are any.
     first, second, *_ = *free, "", ""
     fields = [FormField("Region", first, required=True, suggestions=free)]
     if table.replicas:
@@ -148,6 +155,7 @@ def remove_replica(table: TableSpec, region: str) -> ActionForm:
     """Return the form that removes a replica. A strong table can only lose both other regions at once."""
     regions, witnesses = (table.replicas[1:], table.witnesses) if table.is_strong else ((region,), ())
     kept = tuple(each for each in table.replicas if each not in regions)
+    # With only this region left, the table is no longer global.
     after = replace(table, replicas=kept if kept[1:] else (), is_strong=False, witnesses=())
     action = update_table(after, _region_updates("Delete", regions, witnesses))
     warning = f"This deletes {table.name} in {' and '.join((*regions, *witnesses))}. It stays in this region."
@@ -162,6 +170,7 @@ def _region_updates(verb: str, replicas: Sequence[str], witnesses: Sequence[str]
 
 def delete_items(table: TableSpec, items: Sequence[Item]) -> ActionForm:
     """Return the form that deletes up to a page of items, which one batch holds. Raises ValueError."""
+    # A batch must not name a key twice.
     keys = list({repr(key): key for key in (key_of(table, item) for item in items)}.values())
     action = ApiAction("BatchWriteItem", {"RequestItems": {table.name: [{"DeleteRequest": {"Key": k}} for k in keys]}})
     named = ", ".join(map(key_text, keys[:5])) + (", …" if keys[5:] else "")

@@ -1,4 +1,7 @@
-"""The content of a table's pages, from the responses that describe it."""
+"""The content of a table's pages, from the responses that describe it.
+
+In a row, a cell with an `action` is a button, and the page receives that string when it is clicked.
+"""
 
 from __future__ import annotations
 
@@ -33,6 +36,7 @@ def with_regions(table: TableSpec, described: Json) -> TableSpec:
     )
     if not others:
         return table
+    # The description lists only the other regions. This one, from the ARN, goes first.
     replicas, is_strong = (
         (described["TableArn"].split(":")[3], *others),
         described.get("MultiRegionConsistency") == "STRONG",
@@ -56,7 +60,12 @@ def vector_label(table: TableSpec, name: str) -> str:
 
 @dataclass(frozen=True)
 class TableDetails:
-    """`described` is the TableDescription. `ttl`, `recovery` and `journal` are empty if they cannot be read."""
+    """What the console has read about a table.
+
+    `described` comes from DescribeTable, `ttl` from DescribeTimeToLive, and `recovery` from DescribeContinuousBackups.
+    `journal` describes the health of the log that a strongly consistent global table shares across regions. The last
+    three are empty if they cannot be read.
+    """
 
     definition: TableSpec
     described: Json
@@ -79,7 +88,7 @@ class TableDetails:
 
     @property
     def region(self) -> str:
-        """That of this replica."""
+        """The region in which the table was described."""
         return str(self.described["TableArn"].split(":")[3])
 
     def facts(self) -> dict[str, str]:

@@ -16,6 +16,7 @@ _PER_REPLICA = ("DeletionProtectionEnabled", "PointInTimeRecoverySpecification",
 
 def cloudformation(table: TableSpec) -> str:
     """Return a template in JSON. It escapes no characters, because tools read it as YAML, without surrogate pairs."""
+    # Start from the CreateTable request, whose members are nearly those of the resource.
     properties = table.request
     if properties.pop("StreamSpecification", None):
         properties["StreamSpecification"] = {"StreamViewType": table.stream_view}
@@ -44,7 +45,10 @@ def _as_global(table: TableSpec, properties: Json) -> Json:
 
 
 def _shared_and_own(owner: Json) -> tuple[Json, Json]:
-    """Split a table or index into what replicas share and each one's read capacity. Writes must have auto scaling."""
+    """Split a table's or index's properties into those that replicas share, and each one's read capacity.
+
+    A GlobalTable accepts write capacity only as auto scaling, so fixed units become equal bounds.
+    """
     shared, own = dict(owner), dict[str, object]()
     if units := shared.pop("ProvisionedThroughput", None):
         scaling = dict.fromkeys(("MinCapacity", "MaxCapacity"), units["WriteCapacityUnits"])
@@ -61,6 +65,7 @@ def _shared_and_own(owner: Json) -> tuple[Json, Json]:
 def terraform(table: TableSpec, options: ClientOptions) -> str:
     """Return the resource, which cannot have vector indexes, and a provider that calls only the cluster."""
     types = replace(table, vector_indexes=()).without_unused_types().attribute_types
+    # `_block` omits members that are empty, false or None, and prints a list as nested blocks.
     resource = {
         "name": table.name,
         "billing_mode": table.billing,
@@ -92,6 +97,7 @@ def terraform(table: TableSpec, options: ClientOptions) -> str:
 
 
 def _keys(keys: KeySchema) -> Json:
+    """Return a key's arguments. Only a key with several attributes in one role needs key_schema blocks."""
     roles = {"HASH": keys.hash, "RANGE": keys.range}
     if any(names[1:] for names in roles.values()):
         return {"key_schema": [{"attribute_name": name, "key_type": role} for role in roles for name in roles[role]]}
@@ -132,6 +138,7 @@ def _block(heading: str, members: Json) -> Iterator[str]:
 
 
 def _expression(value: object) -> str:
+    """Return a value in Terraform's syntax."""
     match value:
         case str():  # ${ and %{ would start a template
             special = "$%" if "{" in value else ""

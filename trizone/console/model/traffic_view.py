@@ -1,4 +1,9 @@
-"""The Cluster page's charts of latency and errors, from the histories of several routers."""
+"""The Cluster page's charts of latency and errors, from the histories of several routers.
+
+A router's history is a `TrafficPage`, with one list of `Counts` for each step of `STEP_S` seconds, oldest first. That
+list has a count for each of `ERROR_KINDS`, followed by one for each latency bucket. `SECONDS` has the buckets' upper
+bounds, and a last bucket takes all slower requests.
+"""
 
 from __future__ import annotations
 
@@ -25,6 +30,7 @@ class TrafficCharts(NamedTuple):
 
 def traffic_charts(pages: Iterable[tuple[float, TrafficPage]], routers: int) -> TrafficCharts:
     """Add up one page for each router, given with its age in seconds. The cluster has `routers` in all."""
+    # Each router's counts by the second of their step, which is 0 for now and negative before.
     by_time: defaultdict[int, list[Counts]] = defaultdict(list)
     for age_s, page in pages:
         for ago, counts in zip(range(round(age_s / STEP_S), STEPS_KEPT), reversed(page.steps), strict=False):

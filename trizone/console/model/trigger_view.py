@@ -1,4 +1,9 @@
-"""The content of a table's Triggers tab. A mapping has Lambda's members, and those of its status if that was read."""
+"""The content of a table's Triggers tab.
+
+A trigger is an event source *mapping*, which passes stream records to a function. It is a dict with the members of
+Lambda's API. If its status could be read, it also has Trizone's own, such as LagSeconds and Owner, the process that
+runs it. A cell with an `action` is a button that sends that string to the page.
+"""
 
 from __future__ import annotations
 
@@ -23,12 +28,16 @@ _OPTIONS: Final[dict[str, tuple[object, str]]] = {
     "FilterCriteria": (None, "filtered"),
     "Local": (False, "local"),
 }
-"""By member: the value that goes without saying, and how others read."""
+"""For each option of a mapping: the default, which is not shown, and the format for any other value."""
 
 
 @dataclass(frozen=True)
 class TableTriggers:
-    """`failures` are those of the `chosen` mapping. With a `refusal` there are no mappings."""
+    """One reading of a table's triggers.
+
+    `destinations` are its Kinesis destinations, or None if they cannot be read. `failures` are the dropped batches of
+    the `chosen` mapping. `refusal` and `failures_refusal` say why the mappings or the failures could not be listed.
+    """
 
     destinations: Sequence[Json] | None
     mappings: Sequence[Json] = ()
@@ -61,7 +70,7 @@ def mapping_row(mapping: Json) -> Cells:
 
 
 def mapping_facts(mapping: Json) -> dict[str, str]:
-    """What does not fit a row."""
+    """Return the details of the selected mapping, by label."""
     error, filters = mapping.get("LastError"), mapping.get("FilterCriteria", {}).get("Filters", ())
     return {
         "Function": mapping["FunctionArn"],

@@ -1,4 +1,7 @@
-"""Items as the editor and the grid show them. The parsers raise ValueError or ApiError."""
+"""Items as the editor and the grid show them. The parsers raise ValueError or ApiError.
+
+*Typed* text is DynamoDB JSON, such as {"n": {"N": "1"}}. *Plain* text has bare values, such as {"n": 1}.
+"""
 
 from __future__ import annotations
 
@@ -34,12 +37,12 @@ def parse_item(text: str, *, typed: bool) -> Item:
 
 
 def parse_value(kind: str, text: str) -> AttributeValue:
-    """A form's field: one of `TYPES`, or else a plain value."""
+    """Parse a field's text as the type `kind` if that is in `TYPES`, and otherwise as a plain value."""
     return canonical_value({kind: text if kind == "S" else text.strip()} if kind in TYPES else parse_plain(text))
 
 
 def parse_vector(text: str) -> list[AttributeValue]:
-    """Numbers with commas or spaces between them, perhaps in brackets; or a list in DynamoDB JSON."""
+    """Parse numbers with commas or spaces between them, perhaps in brackets, or a list in DynamoDB JSON."""
     text = text.strip().removeprefix("\ufeff")
     if "{" in text:
         found = parse_exact(text)
@@ -58,7 +61,7 @@ def parse_vector(text: str) -> list[AttributeValue]:
 
 
 def blank_item(key_types: Mapping[str, str]) -> Item:
-    """What the editor starts with."""
+    """Return the item that the editor starts with, which has only blank keys."""
     return {name: {kind: "0" if kind == "N" else ""} for name, kind in key_types.items()}
 
 
@@ -86,7 +89,10 @@ def key_text(key: Item) -> str:
 
 
 def item_rows(items: Sequence[Item], keys: Sequence[str]) -> tuple[list[str], list[Cells]]:
-    """The headings and rows: the keys, then the commonest attributes. The first cell's action is the item's index."""
+    """Return a grid's headings and rows, with the keys first and then the commonest attributes.
+
+    Each row's first cell is a button that sends the item's position.
+    """
     counts = Counter(name for item in items for name in item)
     names = [name for name in keys if name in counts or not items]
     names += sorted(counts.keys() - set(keys), key=lambda name: (-counts[name], name))

@@ -1,4 +1,8 @@
-"""Backups and point-in-time recovery."""
+"""Draws the Backups page, and a table's tab for backups and point-in-time recovery.
+
+A *cluster backup* (or *group*) consists of one backup of each table. A grid's buttons call `on_pick` with a verb and
+its subject: "Show NAME" or "Delete NAME" for a group, and "Restore ARN" or "Delete ARN" for a table's backup.
+"""
 
 from __future__ import annotations
 
@@ -15,7 +19,8 @@ from trizone.console.pages.widgets import ActionButton, Redrawn, box, card, draw
 
 
 async def backups_page(frame: PageFrame) -> None:
-    """The cluster backups, and the backups of all tables, including deleted ones."""
+    """Draw the cluster backups, and the backups of all tables, including deleted ones."""
+    # The group whose backups the lower grid lists. With "", it lists those that belong to no group.
     chosen = ""
 
     def show(found: BackupList) -> None:
@@ -34,6 +39,7 @@ async def backups_page(frame: PageFrame) -> None:
         if verb == "Show":
             choose(name)
         else:
+            # The time keeps a later backup of the same name from being deleted instead.
             written = next((each.time for each in backups.found.groups if each.name == name), 0.0)
             backups.open_form(cluster_forms.delete_cluster_backup(name, written))
 
@@ -62,7 +68,7 @@ async def backups_page(frame: PageFrame) -> None:
 
 
 async def backups_tab(header: TableHeader) -> None:
-    """Those of one table."""
+    """Draw the recovery settings and the backups of one table."""
     with card("Point-in-time recovery"):
         facts = Redrawn("facts", draw_facts)
         with box("line"):
@@ -79,6 +85,8 @@ async def backups_tab(header: TableHeader) -> None:
 
 
 class _TableBackups:
+    """A grid for the backups of `table`, or of all tables for "". `empty` is its text while there are none."""
+
     def __init__(self, frame: PageFrame, table: str, empty: str) -> None:
         self.found = BackupList([])
         self._frame, self._reader = frame, BackupReader(frame.session, table)
@@ -92,6 +100,8 @@ class _TableBackups:
             )
 
     async def follow(self, show: Callable[[BackupList], None]) -> None:
+        """Start to poll the backups, and pass each new list to `show`."""
+
         def keep(found: BackupList) -> None:
             self.found = found
             show(found)

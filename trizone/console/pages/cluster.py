@@ -1,4 +1,9 @@
-"""The live map of zones, nodes and partitions."""
+"""The live map of zones, nodes and partitions.
+
+`frame.live(read, show, seconds)` polls `read` and passes new results to `show`. A `ClusterPicture` is the cluster's
+state at one moment, which the session's monitor caches. A *chip* is the small box for one replica on its node's card.
+Events are pairs of Unix time and text.
+"""
 
 from __future__ import annotations
 
@@ -32,7 +37,7 @@ from trizone.console.pages.widgets import (
 )
 
 CHECK_S: Final = 0.26
-"""Every second check finds the shared picture old."""
+"""How often to ask for the picture: just over half the time for which it is cached, so every second one is new."""
 FIGURES_S: Final = 2.0
 """How often the figures of a busy cluster are drawn. Nodes report their load no more often."""
 AUDIT_S: Final = 5.0
@@ -112,6 +117,7 @@ class _ClusterMap:
             self._services = CellGrid(("Role", "Address", "State"), "None answers.")
 
     def show(self, picture: ClusterPicture) -> None:
+        """Draw the picture. Under load, one that differs only in its figures is drawn at most every `FIGURES_S`."""
         if picture.busy and picture.layout == self._layout and time.monotonic() - self._drawn_at < FIGURES_S:
             return
         self._picture, self._layout, self._drawn_at = picture, picture.layout, time.monotonic()
@@ -149,7 +155,9 @@ class _ClusterMap:
                 self._cards |= {name: _NodeCard(name, self._inject) for name in zones if zones[name] == zone}
 
     def _split(self, action: str) -> None:
+        """Open the dialog for a row's Split button, whose action is "PARTITION TABLE"."""
         partition, _, table = action.partition(" ")
+        # Nothing needs doing afterwards, since the next poll shows the split.
         FormDialog(self._session, split_partition((), table, partition), lambda: asyncio.sleep(0))
 
     async def _inject(self, kind: str, node: str) -> None:

@@ -20,7 +20,7 @@ _COPY: Final = """async ({target}) => {
 
 
 class CodePanel:
-    """Hidden until it has something to show."""
+    """A collapsible panel with code to copy, and a tab for each tool. It is hidden until it has something to show."""
 
     def __init__(self, options: ClientOptions, title: str = "Equivalent code", *, expanded: bool = True) -> None:
         self._options = options
@@ -35,25 +35,25 @@ class CodePanel:
         self._details.visible = False
 
     def show(self, action: Action) -> None:
-        """An API request or a command."""
+        """Show the code for an API request or an operator's command."""
         if isinstance(action, ApiAction):
             self.show_code(snippets(action, self._options))
         else:
             self.show_command(*action.words)
 
     def preview(self, build: Callable[[], Action]) -> None:
-        """The request of an unfinished form, or why it has none yet."""
+        """Show the code for the action that `build` makes of a form, or its error while the form is incomplete."""
         try:
             self.show(build())
         except EXPECTED_ERRORS as error:
             self._details.visible, self._bar.visible, self._text.text = True, False, message_of(error)
 
     def show_command(self, *words: str) -> None:
-        """A `trizone` command."""
+        """Show the `trizone` command with these arguments."""
         self.show_code({"Shell": trizone_command(self._options, command_line(), *words)})
 
     def show_code(self, code: Mapping[str, str]) -> None:
-        """Code by the name of its tool."""
+        """Show this code, which is given by the name of its tool."""
         self._code = code
         self._details.visible = self._bar.visible = True
         for tool, button in self._tools.buttons.items():

@@ -1,4 +1,4 @@
-"""Adds, lists and clears faults, and shows the requests that meet them."""
+"""Draws the Faults page, which injects, lists and clears faults, and shows their effect on live requests."""
 
 from __future__ import annotations
 
@@ -64,10 +64,11 @@ class _FaultList:
         self._code.show_command("fault", "list")
 
     async def follow(self, frame: PageFrame) -> None:
+        """Start to poll the faults. `_refresh` then polls at once."""
         self._refresh = await frame.live(self._read, self._show, POLL_S)
 
     def _read(self) -> list[FaultStatus] | str:
-        """The faults, or why there are none to see. The requests do not depend on them."""
+        """Return the active faults, or a message if they cannot be read, since the rest of the page still works."""
         try:
             return self._session.monitor.faults()
         except AccessError:
@@ -95,6 +96,7 @@ class _FaultList:
             FormDialog(self._session, cluster_forms.split_partition(picture.splittable()), ordered)
 
     async def _clear(self, id_: int | None) -> None:
+        """End the fault with this id, or all faults for None."""
         self._code.show(action := cluster_forms.clear_faults(id_))
         with self._problem.catching():
             await perform(self._session, action)

@@ -1,4 +1,8 @@
-"""The dialog of an `ActionForm`."""
+"""Draws an `ActionForm` as a dialog, previews its request as code, and carries it out on submission.
+
+A form has fields, and may have *groups* of fields that the user can add repeatedly, such as those of an index. Each
+such repetition is a *member*. `form.build` turns all the values into the action.
+"""
 
 from __future__ import annotations
 
@@ -26,10 +30,12 @@ class _FieldSet:
         self._named: dict[str, ui.input | ui.select] = (outer._named if outer else {}) | own
 
     def show_those_that_apply(self) -> None:
+        """Hide each field whose `when`, a pair of another field's label and required value, does not hold."""
         for field, each in zip(self._fields, self.inputs, strict=True):
             each.visible = field.when is None or self._named[field.when[0]].value == field.when[1]
 
     def values(self) -> list[str]:
+        """Return the fields' texts in order, with "" for hidden ones. Raises ValueError if a required one is empty."""
         pairs = list(zip(self._fields, self.inputs, strict=True))
         if missing := [field.label for field, each in pairs if field.required and each.visible and not each.value]:
             raise ValueError(f"Fill in: {', '.join(missing)}")
@@ -111,6 +117,7 @@ class FormDialog:
         self._code.preview(self._action)
 
     def _action(self) -> Action:
+        # The slice drops the confirmation field, which comes last.
         own = self._main.values()[: len(self._form.fields)]
         return self._form.build(*own, *([each.values() for each in members] for members in self._members))
 
@@ -125,5 +132,6 @@ class FormDialog:
                 await perform(self._session, action)
                 self._dialog.close()
                 await self._done()
+                # After a restore, go to the new table.
                 if isinstance(action, ApiAction) and "TargetTableName" in action.request:
                     ui.navigate.to(f"/tables/{action.request['TargetTableName']}/overview")

@@ -31,12 +31,13 @@ _REPORT_VISIBILITY: Final = """
 
 
 class PageFrame:
-    """Pages draw into `content`."""
+    """The frame of one open page. The page draws into `content`, and keeps itself current with `live`."""
 
     def __init__(self, session: ConsoleSession, section: str, sign_out: Callable[[], None]) -> None:
         self.session = session
         self._client = ui.context.client
         self._visible = True
+        # The current error of each `read` function of `live`. The first one is shown.
         self._errors: dict[object, str] = {}
         ui.page_title(f"{section} · Trizone")
         ui.on("visibility", lambda event: self._set_visibility(event.args))
@@ -73,6 +74,7 @@ class PageFrame:
                     self._errors[read] = message_of(error)
                 else:
                     self._errors.pop(read, None)
+                    # A reader that has nothing new may return the same object again.
                     if result is not shown:
                         show(shown := result)
                 self.problem.text = next(iter(self._errors.values()), "")

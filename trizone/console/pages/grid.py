@@ -1,4 +1,8 @@
-"""A table of cells. Only its visible page is sent to the browser."""
+"""A paged table for the console's lists. Only its visible page is sent to the browser.
+
+`show` takes *entries* of any type, one for each row. A click on a cell that has an `action` calls `on_pick` with that
+string. The text `empty` is shown while there are no entries.
+"""
 
 from __future__ import annotations
 
@@ -11,6 +15,7 @@ from nicegui import ui
 from trizone.console.model.cells import Cells, GridCell
 from trizone.console.pages.widgets import ActionButton, box, text
 
+# The Vue template of a cell. `props.value` is a `GridCell`.
 _CELL: Final = """
 <q-td :props="props">
   <span v-if="props.value.bar !== undefined" class="bar" :style="{'--filled': 100 * props.value.bar + '%'}"></span>
@@ -31,8 +36,9 @@ _CELL: Final = """
 
 
 class CellGrid:
-    """Fields are named by position, because NiceGUI evaluates the values of some keys that begin with a colon.
+    """A table with Previous and Next buttons.
 
+    Fields are named by position, because NiceGUI evaluates the values of some keys that begin with a colon.
     The columns of `figures` follow those of `headings`, aligned right. `row_of` makes the cells of a visible entry.
     """
 
@@ -97,6 +103,7 @@ class CellGrid:
         return slice(self._page * self._page_rows, (self._page + 1) * self._page_rows)
 
     def _turn(self, pages: int) -> None:
+        """Move by this many pages, within bounds, and draw the rows. With 0 it redraws the current page."""
         count = len(self._entries)
         self._page = max(0, min(self._page + pages, (count - 1) // self._page_rows))
         start = self.page.start

@@ -1,4 +1,8 @@
-"""Shows what applications ask of the cluster: each request, the cost of each shape, and what was slow or failed."""
+"""Shows what applications ask of the cluster: each request, the cost of each shape, and what was slow or failed.
+
+Requests have the same *shape* if they differ only in their values. `frame.live(read, show, seconds)` polls `read` in a
+thread, and calls `show` whenever it returns a new object. It shows a ValueError as the page's error message.
+"""
 
 from __future__ import annotations
 
@@ -28,7 +32,7 @@ from trizone.errors import AccessError
 POLL_S: Final = 0.5
 KEPT_POLL_S: Final = 5.0
 KEPT_SHOWN: Final = 100
-"""Of each router."""
+"""The most slow or failed requests to fetch from each router."""
 _NO_PERMISSION: Final = f"Watching requests needs an admin, or the permission {WATCH_ACTION}."
 _EMPTY: Final = "Run your application, and its requests appear here."
 _NO_MATCH: Final = "No request matches the filter. A table needs its exact name."
@@ -124,6 +128,7 @@ class RequestList:
         self._filter()
 
     def _read(self) -> object:
+        """Fetch new requests unless paused. A poll reaches only one of the routers, so several are due."""
         try:
             for _ in range(0 if self._pause.is_paused else self._tail.polls_due):
                 self._tail.poll(self._table.value.strip(), errors=bool(self._errors.value))

@@ -1,4 +1,4 @@
-"""The addresses of the pages. Those that need the design code are imported when they are first opened."""
+"""Maps URLs to the console's pages. Those that need `trizone.data_tools.design` are imported when first opened."""
 
 from __future__ import annotations
 
@@ -82,6 +82,8 @@ def add_pages(sign_ins: SignIns) -> None:
 
 
 async def _draw(sign_ins: SignIns, section: str, draw: Callable[[PageFrame], Awaitable[None]]) -> None:
+    """Draw the frame with the page in it, or with the sign-in form if the cluster refuses the browser's session."""
+
     def sign_out() -> None:
         sign_ins.remove(session)
         ui.navigate.reload()
@@ -90,6 +92,7 @@ async def _draw(sign_ins: SignIns, section: str, draw: Callable[[PageFrame], Awa
     frame = PageFrame(session, section, sign_out)
     with frame.content:
         if refusal := await asyncio.to_thread(session.refusal):
+            # A visitor who has not given any credentials yet sees no error.
             sign_in_page(sign_ins, refusal if session.options.signed else "")
         else:
             await draw(frame)
@@ -100,6 +103,7 @@ async def _table_page(name: str, tab: str, frame: PageFrame) -> None:
         if tab not in _TABS:
             raise ValueError("There is no such page")
         header = TableHeader(frame, await asyncio.to_thread(frame.session.details, name), tab)
+    # `catching` shows an error in `frame.problem` and suppresses it. Without one, `header` is set.
     if not frame.problem.text:
         await _TABS[tab](header)
         await header.follow()

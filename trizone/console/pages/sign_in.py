@@ -12,16 +12,18 @@ from trizone.console.sign_ins import SignIns, check_sign_in
 
 
 def sign_in_page(sign_ins: SignIns, refusal: str) -> None:
-    """`refusal` says why the browser's earlier credentials do not work."""
+    """Draw the sign-in form. `refusal` says why the browser's earlier credentials do not work, or is empty."""
 
     async def submit() -> None:
         with problem.catching():
+            # These three go into HTTP headers, which limits their characters. The secret is never sent.
             check_sign_in({field.props["label"]: field.value.strip() for field in (key, token, region)})
             credentials = [field.value.strip() for field in (key, secret, token)]
             session = ConsoleSession(sign_ins.anonymous.endpoint, region.value.strip(), credentials)
             if reason := await asyncio.to_thread(session.refusal):
                 session.close()
                 raise ValueError(reason)
+            # That route stores the new session's token in a cookie.
             ui.navigate.to(f"/enter?token={sign_ins.add(session)}")
 
     with card("Sign in").classes("narrow"):

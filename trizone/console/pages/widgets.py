@@ -108,7 +108,7 @@ class ProblemLine(TextElement):
 
     @contextlib.contextmanager
     def catching(self) -> Iterator[None]:
-        """Show an expected error of the block, or clear the line."""
+        """Show and suppress an expected error of the block. If the block succeeds, clear the line."""
         try:
             yield
         except EXPECTED_ERRORS as error:
@@ -118,7 +118,7 @@ class ProblemLine(TextElement):
 
 
 class ActionButton(TextElement):
-    """Ignores presses while its handler runs. It keeps the keyboard's focus when it is disabled."""
+    """A button that ignores presses while its handler runs. It keeps the keyboard's focus when it is disabled."""
 
     def __init__(self, label: str, handler: Callable[[], object], classes: str = "") -> None:
         super().__init__(tag="button", text=label)
@@ -127,7 +127,7 @@ class ActionButton(TextElement):
         self.classes(f"button {classes}").on("click", self.press, [])
 
     def allow(self, allowed: bool) -> None:
-        """Enable or disable it."""
+        """Enable or disable the button. It also looks disabled while its handler runs."""
         self._allowed = allowed
         if self.props.get("aria-disabled", False) != (disabled := self._running or not allowed):
             self.props["aria-disabled"] = disabled
@@ -157,7 +157,7 @@ class PauseButton(ActionButton):
 
 
 class ModeSwitch:
-    """Buttons of which one is pressed. `on_choice` calls `select` to accept a choice."""
+    """Buttons of which one is pressed. A click only calls `on_choice`, which must call `select` to accept it."""
 
     def __init__(self, labels: Sequence[str], on_choice: Callable[[str], object]) -> None:
         with box("tabs"):

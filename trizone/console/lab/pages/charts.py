@@ -14,7 +14,7 @@ from trizone.data_tools.design.usage import DesignFinding, figure
 
 
 def draw_load(view: LoadView) -> None:
-    """A card with a bar for each partition, the limit, and the busiest keys."""
+    """Draw a card with a bar for each partition, the limit, and the busiest keys."""
     load = view.load
     title = f"Writes to the index {load.index}" if load.index else "Writes to the table"
     top = max(*load.partitions, load.limit)
@@ -52,7 +52,10 @@ def draw_note(sentence: str, remedy: str) -> None:
 
 
 def draw_shares(costs: Sequence[CostShare], warnings: Sequence[DesignFinding]) -> None:
-    """A card with each index's share of the cost beside its share of the queries. Nothing without indexes."""
+    """Draw a card with each index's share of the cost beside its share of the queries.
+
+    `costs` has one entry for the table and one for each index. Without indexes nothing is drawn.
+    """
     if len(costs) == 1:
         return
     with box("card", "section").props('aria-label="What the indexes cost"'):
@@ -80,7 +83,11 @@ def draw_headings(*headings: str) -> None:
 
 
 def draw_break_even(bill: Bill, utilization: float) -> None:
-    """The cost of throughput in both modes, against the average use."""
+    """Plot the cost of both billing modes against the average use, from 0 to 100% of the peak.
+
+    Provisioned capacity is a flat line, and the cost on demand rises from zero. They cross at `bill.break_even`. The
+    plot is a unit square whose y axis points down.
+    """
     if not (top := max(bill.on_demand_at_peak, bill.provisioned)):
         return
     flat, peak = bill.provisioned / top, bill.on_demand_at_peak / top

@@ -1,4 +1,8 @@
-"""The capacity and cost calculator."""
+"""Draws the design lab's capacity and cost calculator: a form for a workload, and its units and monthly bill.
+
+`LiveResults` watches the fields. After each change it reads the form, runs `estimate_of` in a thread, and shows the
+result. Fields are named after the members of `CostInputs` and `Prices`.
+"""
 
 from __future__ import annotations
 
@@ -27,12 +31,13 @@ _CHOICES: Final[dict[str, tuple[str, Mapping[str, str]]]] = {
     "table_class": ("Table class", workload.TABLE_CLASSES),
 }
 _SWITCHES: Final = {"recovery": "Point-in-time recovery", "free_tier": "Free tier"}
+# The fields of the two cards, in their order, separated by spaces.
 _TRAFFIC: Final = "reads writes consistency write_type item_kb items_per_read average_percent indexes"
 _STORAGE: Final = "storage_gb table_class regions stream_reads backup_gb restore_gb recovery free_tier"
 
 
 async def cost_part(_: ConsoleSession) -> None:
-    """Draw the part."""
+    """Draw the calculator. The callbacks are closures because `live` must exist before the form and the results."""
 
     def inputs() -> CostInputs:
         return form.inputs()
@@ -49,7 +54,7 @@ async def cost_part(_: ConsoleSession) -> None:
 
 
 class CostForm:
-    """A preset fills all fields but the prices."""
+    """The calculator's fields. Choosing a preset fills in all but the prices."""
 
     def __init__(self, live: LiveResults[CostInputs, CostEstimate]) -> None:
         self._live = live
@@ -69,7 +74,7 @@ class CostForm:
                     ActionButton("Reset prices", self._reset_prices)
 
     def inputs(self) -> CostInputs:
-        """Raises ValueError."""
+        """Return the parsed values of the fields. Raises ValueError."""
         fields = {name: each.value for name, each in self._fields.items()}
         return workload.inputs_of(fields, {name: each.value for name, each in self._prices.items()})
 

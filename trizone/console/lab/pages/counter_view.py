@@ -1,4 +1,7 @@
-"""The sharded counter."""
+"""Draws the design lab's sharded counter, which shows how spreading a hot key changes its writes and reads.
+
+After each change of a field, `LiveResults` calls `choice`, runs `counter_outcome` in a thread, and calls `show`.
+"""
 
 from __future__ import annotations
 
@@ -13,7 +16,7 @@ from trizone.console.session import ConsoleSession
 
 
 async def counter_part(session: ConsoleSession) -> None:
-    """Draw the part."""
+    """Draw the form and its first results."""
 
     def choice() -> CounterChoice:
         return CounterChoice(int(SHARDS.parse(shards.value)), int(LIKES.parse(rate.value)))

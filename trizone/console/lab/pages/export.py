@@ -1,4 +1,8 @@
-"""Takes a design out of the lab: as a table in the cluster, or as a file."""
+"""Takes a design out of the lab: as a table in the cluster, or as a file.
+
+The design comes as a *document*, the parsed form of a design file with one table. Sample items can be generated from
+it.
+"""
 
 from __future__ import annotations
 
@@ -29,7 +33,10 @@ SAMPLE_S: Final = 60
 
 
 class DesignExport:
-    """A card with both buttons. `document` takes a table's name, and may raise ValueError."""
+    """A card with buttons that create the table and download the design file.
+
+    `document(table_name)` returns the current design, and may raise ValueError. `name` is the table's default name.
+    """
 
     def __init__(self, session: ConsoleSession, name: str, document: Callable[[str], Json]) -> None:
         self._session, self._name, self._document = session, name, document
@@ -48,12 +55,15 @@ class DesignExport:
             ui.download.content(toml_text(self._document(self._name)), f"{self._name}.toml", "application/toml")
 
     def _ask(self) -> None:
+        """Open the dialog that asks for a name and creates the table."""
+
         def document() -> Json:
             if not name.value.strip():
                 raise ValueError("Fill in: Table name")
             return self._document(name.value.strip())
 
         async def create() -> None:
+            # The job has its own client, so that closing the dialog or the browser's page (`dialog.client`) stops it.
             client = RouterClient(self._session.endpoint, self._session.variables)
             dialog.on_value_change(cancel := lambda: client.close("You cancelled it."))
             dialog.client.on_delete(cancel)
@@ -83,7 +93,10 @@ class DesignExport:
 
 
 def create_table(session: ConsoleSession, client: RouterClient, document: Json, *, with_items: bool) -> int:
-    """Returns the number of items stored; closing `client` stops that. Blocks; raises ApiError and ValueError."""
+    """Create the document's table, optionally with sample items, and return the number of items stored.
+
+    Closing `client` stops the storing. Blocks; raises ApiError and ValueError.
+    """
     session.send(create_action(document))
     session.monitor.invalidate()
     if not with_items:

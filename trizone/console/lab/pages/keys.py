@@ -1,4 +1,8 @@
-"""The key simulator."""
+"""Draws the design lab's key simulator, where users choose keys and indexes for the orders of an imaginary shop.
+
+After each change of the form, `LiveResults` runs `shop_outcome` in a thread. The outcome has the write load of each
+partition, how each query is served, and which goals of the *challenge*, a small exercise, are met.
+"""
 
 from __future__ import annotations
 
@@ -19,7 +23,7 @@ from trizone.data_tools.design.usage import figure
 
 
 async def keys_part(session: ConsoleSession) -> None:
-    """Draw the part."""
+    """Draw the simulator. The callbacks are closures because `live` must exist before the form and the results."""
 
     def choice() -> ShopChoice:
         return form.choice()
@@ -61,6 +65,7 @@ class ChallengeCard:
         self._state.text = "Solved" if solved else f"{met} of {len(outcome.goals)}"
         self._card.props["data-solved"] = solved
         self._goals.show([(each.text, each.is_met) for each in outcome.goals])
+        # The hint is folded away until the challenge is solved. Then it says what to try next, and is shown openly.
         self._hint.text = self._next.text = outcome.hint
         self._details.visible, self._next.visible = not solved, solved
 
@@ -73,7 +78,7 @@ class ChallengeCard:
 
 
 class ShopForm:
-    """The keys, and the remedies."""
+    """The fields for the table's keys, and for the remedies of a poor choice: write sharding and indexes."""
 
     def __init__(self, live: LiveResults[ShopChoice, ShopOutcome]) -> None:
         self._live, first = live, ShopChoice("status", "orderId")
@@ -102,13 +107,15 @@ class ShopForm:
         self._suffix.on_value_change(lambda: self._shards.set_visibility(bool(self._suffix.value)))
 
     def choice(self) -> ShopChoice:
-        """Raises ValueError."""
+        """Return the parsed values of the fields. Raises ValueError."""
         rate = int(shop.RATE.parse(self._rate.value))
         shards = int(shop.SHARDS.parse(self._shards.value)) if self._suffix.value else 1
         indexes = tuple(each.choice() for each in self._rows)
         return ShopChoice(self._partition.value, self._sort.value, rate, self._suffix.value, shards, indexes)
 
     async def _add(self, first: IndexChoice) -> None:
+        """Add the fields of an index, with `first` as their initial values."""
+
         async def remove() -> None:
             if row not in self._rows:  # a double click
                 return
@@ -133,7 +140,7 @@ class ShopForm:
 
 
 class IndexRow:
-    """The fields of one index. A local one has the table's partition key."""
+    """The fields of one index, initially as in `first`. If that has no partition key, the index is local."""
 
     def __init__(self, live: LiveResults[ShopChoice, ShopOutcome], first: IndexChoice) -> None:
         self._is_global = bool(first.partition_key)
@@ -151,17 +158,18 @@ class IndexRow:
         self._partition.visible = self._shards.visible = self._is_global
 
     def number(self, number: int) -> None:
-        """Give it its place among the indexes."""
+        """Show this number in the index's title."""
         self._title.text = self.box.props["aria-label"] = f"Index {number}, {'global' if self._is_global else 'local'}"
 
     def choice(self) -> IndexChoice:
-        """Raises ValueError."""
+        """Return the parsed values of the fields. Raises ValueError."""
         shards = int(shop.SHARDS._replace(label="Index shards").parse(self._shards.value))
         partition_key = self._partition.value if self._is_global else ""
         return IndexChoice(partition_key, self._sort.value, self._projection.value, shards)
 
 
 def _draw_results(outcome: ShopOutcome) -> None:
+    """Draw the table's load (the first of `outcome.loads`), the queries, the indexes' loads, and the costs."""
     draw_load(outcome.loads[0])
     with box("card", "section").props("aria-label=Queries"):
         with box("line"):

@@ -1,4 +1,7 @@
-"""Results that follow a form, and the fields of such a form."""
+"""Recomputes the results of a design lab's form whenever one of its fields changes.
+
+Each change calls `read` for the form's values, `compute` with them in a thread, and `show` with the outcome.
+"""
 
 from __future__ import annotations
 
@@ -36,15 +39,16 @@ class LiveResults(Generic[_Choice, _Outcome]):
         self._changes = 0
 
     def watch(self, field: _Field) -> _Field:
-        """Refresh when it changes."""
+        """Refresh the results whenever `field` changes, and return it."""
         return field.on_value_change(self.refresh)
 
     def number(self, number: NumberInput, value: float) -> ui.input:
-        """A field that is watched."""
+        """Draw and return a watched field for a number."""
         return self.watch(text_field(number.label, number_text(value)).props("inputmode=decimal debounce=200"))
 
     async def refresh(self) -> None:
         """Show the outcome of the form, or what is wrong with it."""
+        # Number this change. Once `_changes` has moved on, a later call will show newer values.
         self._changes = change = self._changes + 1
         self._part.props["aria-busy"] = True
         async with self._turn:

@@ -1,4 +1,8 @@
-"""The key simulator on one of the user's tables."""
+"""The key simulator on one of the user's tables.
+
+This part of the design lab reads a sample of the table once. `LiveResults` then simulates each choice of keys on that
+sample, and shows the load on the partitions and how items could be looked up.
+"""
 
 from __future__ import annotations
 
@@ -48,6 +52,7 @@ async def own_keys_part(session: ConsoleSession) -> None:
         problem = ProblemLine()
     body = box("stack lab")
     if named:
+        # Read the table after the page has been delivered.
         ui.timer(0, load, once=True)
 
 
@@ -88,6 +93,7 @@ async def _draw_simulator(sample: TableSample) -> None:
 
 
 def _draw_results(outcome: KeyOutcome) -> None:
+    """Draw the table's load (the first of `outcome.loads`), the lookups, and the loads of the global indexes."""
     draw_load(outcome.loads[0])
     with box("card", "section").props("aria-label=Lookups"):
         with box("line"):

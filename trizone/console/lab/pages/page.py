@@ -30,6 +30,7 @@ async def lab_page(frame: PageFrame) -> None:
         switch.select(label)
         for each, part in parts.items():
             part.visible = each == label
+        # A part whose container is still empty has not been drawn yet.
         if not parts[label].default_slot.children:
             with parts[label]:
                 await _PARTS[label](frame.session)

@@ -1,4 +1,4 @@
-"""A table's limits, its used and throttled capacity, and its hot keys."""
+"""Draws a table's Capacity tab: its limits, its used and throttled capacity, and its hot keys."""
 
 from __future__ import annotations
 
@@ -61,10 +61,12 @@ class _CapacityTab:
         FormDialog(self._header.session, form, self._refresh)
 
     async def follow(self) -> None:
+        """Start to poll `_read`. The tab's body stays hidden until `_show` has the first result."""
         self._refresh = await self._header.frame.live(self._read, self._show, REFRESH_S)
         self._source.on_value_change(self._refresh)
 
     def _read(self) -> tuple[TableThrottling, list[HotKeys]]:
+        """Return the throttling settings, and the traffic of the table (index "") and of each global index."""
         session = self._header.session
         return session.monitor.throttling(self._name), session.router.hot_keys(self._name)
 

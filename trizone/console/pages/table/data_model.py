@@ -1,4 +1,9 @@
-"""Shows a table as a data model: its entity types and item collections, also through each index."""
+"""Shows a table as a data model: its entity types and item collections, also through each index.
+
+An *entity type* is a kind of item, such as customer or order, and a *collection* is the items that share a partition
+key. The tab samples the table with a Scan, or queries one collection if a key is filled in. The index "" is the table
+itself.
+"""
 
 from __future__ import annotations
 
@@ -44,6 +49,7 @@ class _ModelTab:
         self._code = CodePanel(header.session.options, expanded=False)
 
     async def choose(self, label: str) -> None:
+        """Switch to the table or index with this label: draw the fields of its partition key, and load its items."""
         self._source.select(label)
         self._index = "" if label == _TABLE else label
         with self._form.clear():
@@ -75,6 +81,7 @@ class _ModelTab:
             self._summary.text = summary
 
     def _read(self, action: ApiAction, index: str) -> tuple[DataModel, str]:
+        """Run the Scan or Query, and return the model and a line that says how much was read. Blocks."""
         table, is_query = self._table, action.operation == "Query"
         keep = partial(ItemPreview.of, table.key() | table.key(index))
         sample = read_sample(self._session.send, action, SAMPLE_ITEMS, keep)
@@ -96,6 +103,7 @@ class _ModelTab:
             CellGrid(headings, "No items.", figures=("Items",)).show(model.type_rows)
 
     async def _pick(self, model: DataModel, action: str) -> None:
+        """Handle a click: "collection N" shows the collection of item N, and "item N" opens that item's editor."""
         kind, at = action.split()
         item = model.items[int(at)]
         if kind == "collection":

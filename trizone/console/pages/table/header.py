@@ -21,7 +21,11 @@ REFRESH_S: Final = 0.8
 
 
 class TableHeader:
-    """`details` stays current after `follow`."""
+    """The top of every tab of a table.
+
+    Tabs register with `watch` for the table's `details`. `routes.py` calls `follow` once the tab is drawn,
+    which keeps them current.
+    """
 
     def __init__(self, frame: PageFrame, details: TableDetails, tab: str) -> None:
         self.frame, self.session, self.details = frame, frame.session, details

@@ -1,4 +1,8 @@
-"""Creates, changes and deletes one item."""
+"""Creates, changes and deletes one item.
+
+`_old` is the item as it was read, or None while a new one is being created. A write succeeds only if the stored item
+still equals it. `_problem.catching()` shows an error in the dialog instead of raising it.
+"""
 
 from __future__ import annotations
 
@@ -79,7 +83,10 @@ class ItemEditor:
         self._editor.value = item_text(item, list(self._table.key()), typed=mode == TYPED)
 
     async def _fetch_text(self) -> None:
-        """NiceGUI drops a message of over 1 MB, so after a large paste only the browser has the editor's text."""
+        """Fetch the editor's text from the browser, in pieces.
+
+        NiceGUI drops a message of over 1 MB, so after a large paste only the browser has the text.
+        """
         characters, fetched = f"[...getElement({self._editor.id}).editor.state.doc.toString()]", ""
         for start in range(0, TEXT_LENGTH_MAX, PIECE_LENGTH):
             code = f"{characters}.slice({start}, {start + PIECE_LENGTH}).join('')"
@@ -95,10 +102,12 @@ class ItemEditor:
             self._show(self._item(), mode)
 
     def _duplicate(self) -> None:
+        """Keep the text, but treat it as a new item from now on."""
         self._old, self._stored_only.visible, self._save_button.text = None, False, "Create"
         self._preview()
 
     def _stored(self) -> Item | None:
+        """Read the item's current version. Return None if it is new or has been deleted."""
         return self._old and self._session.send(item_actions.get_item(self._table, self._old)).get("Item")
 
     async def _reload(self) -> None:
@@ -133,7 +142,11 @@ class ItemEditor:
         await self._done()
 
     def _send_if_unchanged(self, action: ApiAction) -> None:
-        """The read finds added attributes, which the request's condition cannot name."""
+        """Send the write, or raise ValueError if the stored item has changed.
+
+        The request's condition cannot detect attributes that were added meanwhile, so the item is read and compared
+        first.
+        """
         if self._stored() != self._old:
             raise ValueError(CHANGED)
         try:

@@ -28,6 +28,12 @@ async def items_tab(header: TableHeader) -> None:
 
 
 class _ItemBrowser:
+    """The Items tab.
+
+    `_search` is the request whose results are shown. `_starts` has the start of each page up to the current one, so
+    Previous drops the last. The tab is in selection mode exactly while the `_delete` button is visible.
+    """
+
     def __init__(self, header: TableHeader) -> None:
         self._session, self._table = session, table = header.session, header.table
         self._header = header
@@ -60,6 +66,7 @@ class _ItemBrowser:
         self._code.preview(self._form.action)
 
     async def run(self) -> None:
+        """Show the first page of the form's search. A PartiQL write runs once, and the previous search is repeated."""
         with self._problem.catching():
             search = self._form.action()
             if not is_read(search):
@@ -85,6 +92,7 @@ class _ItemBrowser:
             await self._read(search, starts)
 
     async def _read(self, search: ApiAction, starts: list[PageStart]) -> None:
+        """Read and show the page that begins at the last of `starts`."""
         async with self._loading:  # so that a slow page cannot replace a later one
             page = await asyncio.to_thread(read_page, self._session.send, search, starts[-1])
         self._search, self._starts, self._page = search, starts, page
@@ -92,6 +100,7 @@ class _ItemBrowser:
         headings, rows = item_rows(page.items, list(keys))
         self._grid.set_headings(headings)
         self._grid.show(rows)
+        # Rows can be selected for deletion only if they are this table's items, with their whole keys.
         own = reads_table(search, self._table.name) and all(
             self._table.key().keys() <= row.keys() for row in page.items
         )
@@ -115,7 +124,10 @@ class _ItemBrowser:
         self._header.open_form(delete_items(self._header.table, items), self._reload)
 
     async def _open(self, index: str) -> None:
-        """A row may be a projection, so the editor gets the stored item."""
+        """Open the row at this position in the editor, or read-only if it does not identify an item of this table.
+
+        A row may be a projection, so the editor gets the stored item.
+        """
         row = self._page.items[int(index)]
         if not reads_table(self._search, self._table.name) or self._table.key().keys() - row.keys():
             show_document("Result", item_text(row, (), typed=False))

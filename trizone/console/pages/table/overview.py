@@ -1,4 +1,8 @@
-"""A table's schema, settings, indexes, replicas and tags."""
+"""Draws a table's Overview tab: its schema, settings, indexes, replicas and tags.
+
+`header.watch` calls its function with the table's details, now and after each change. `header.form_button` draws a
+button that opens a dialog.
+"""
 
 from __future__ import annotations
 
@@ -66,6 +70,7 @@ def _draw_replicas(header: TableHeader) -> None:
         with box("line"):
             button = ActionButton("Add replica", add)
     header.watch(lambda new: grid.show(new.replica_rows()))
+    # A strongly consistent global table has exactly three regions.
     header.watch(lambda new: button.allow(not new.definition.is_strong))
 
 

@@ -1,4 +1,8 @@
-"""The form that makes a Query, a Scan or a PartiQL statement."""
+"""The form that makes a Query, a Scan or a PartiQL statement.
+
+Each condition on a key or in a filter is a mutable `Criterion`, which its fields update. The index "" is the table
+itself.
+"""
 
 from __future__ import annotations
 
@@ -39,7 +43,7 @@ class SearchForm:
         keys.show("")
 
     def action(self) -> ApiAction:
-        """Raises ValueError and ApiError."""
+        """Return the request that the form describes. Raises ValueError and ApiError."""
         if self._mode.value == "PartiQL":
             return ApiAction("ExecuteStatement", {"Statement": self._statement.value})
         filters = list(self._filters.values())
@@ -86,6 +90,7 @@ class SearchForm:
         show_operands()
 
     def _connect(self, field: ui.input | ui.select, criterion: Criterion, member: str) -> None:
+        """Copy each edit of the field into `member` of the criterion, and let Enter run the search."""
         field.on_value_change(lambda: setattr(criterion, member, field.value)).on_value_change(self._changed)
         if isinstance(field, ui.input):
             field.on("keydown.enter", self._run.press, [])

@@ -1,4 +1,4 @@
-"""A table's stream records as they come."""
+"""Draws a table's Stream tab, which polls the stream and shows its newest records."""
 
 from __future__ import annotations
 
@@ -43,6 +43,7 @@ class _RecordList:
         header.watch(self._follow)
 
     def _follow(self, details: TableDetails) -> None:
+        """Start a new reader when the table's stream changes. The ARN is empty while the stream is off."""
         self._pause.visible = bool(arn := details.stream_arn)
         if arn != self._arn:
             self._arn, self._tail = arn, StreamTail(self._session.send, arn) if arn else None
@@ -50,6 +51,7 @@ class _RecordList:
                 self._code.show(ApiAction("DescribeStream", {"StreamArn": arn}))
 
     def read(self) -> list[Json]:
+        """Poll the stream unless paused, and return the newest records. Runs in a thread."""
         if (tail := self._tail) is None:
             return []
         if not self._pause.is_paused:

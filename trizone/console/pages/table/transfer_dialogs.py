@@ -1,4 +1,8 @@
-"""The dialogs that export, import and delete all items."""
+"""The dialogs that export, import and delete all items.
+
+`dialog.client` is NiceGUI's object for the browser's page, and its `on_delete` fires when that is closed. A dialog's
+value changes when the dialog closes. `_problem.catching()` shows an error instead of raising it.
+"""
 
 from __future__ import annotations
 
@@ -42,7 +46,7 @@ _NEW_TABLE_OPTIONS = {
 
 
 class ExportDialog:
-    """Closing it stops the export. A finished file is kept until the page closes."""
+    """Downloads a search's results. Closing it stops the export. A finished file is kept until the page closes."""
 
     def __init__(self, session: ConsoleSession, details: TableDetails, search: ApiAction) -> None:
         self._table, self._table_id = details.definition, details.described["TableId"]
@@ -69,13 +73,14 @@ class ExportDialog:
             finally:
                 timer.cancel()
             if not self._dialog.is_deleted:
+                # The browser fetches the file later, so the page takes over the folder's removal.
                 client.on_delete(files.pop_all().close)
                 self._progress.text = f"Exported {counted(export.items, 'item')}."
                 ui.download.file(path, f"{self._table.name}.{suffix}")
 
 
 class EmptyDialog:
-    """Closing it stops the deletes. `done` runs when they end, for whatever reason."""
+    """Deletes all items. Closing it stops the deletes. `done` runs when they end, for whatever reason."""
 
     def __init__(self, session: ConsoleSession, details: TableDetails, done: Callable[[], Awaitable[None]]) -> None:
         table, self._table_id = details.definition, details.described["TableId"]
@@ -149,6 +154,7 @@ class ImportDialog:
         self._preview()
 
     def _flags(self) -> list[str]:
+        """Return the fields as flags of `trizone table import`, for both the preview and the import itself."""
         options = {"name": self._table.name} if self._table else {}
         options |= {name: each.value for name, each in self._options.items()}
         return import_flags(options, self._numbers.value, append=self._table is not None)

@@ -1,4 +1,8 @@
-"""A table's mappings, their failure records, and its Kinesis destination."""
+"""Draws a table's Triggers tab: its triggers, their failure records, and its Kinesis destination.
+
+A trigger is a Lambda event source *mapping*, which passes stream records to a function. A *failure record* describes a
+batch that it gave up on. A *refusal* is the message shown in place of a list that could not be read.
+"""
 
 from __future__ import annotations
 
@@ -92,6 +96,7 @@ class _TriggerCards:
         self._destinations.show(reversed(triggers.destinations or ()))
 
     async def _pick(self, action: str) -> None:
+        """Handle a row's button, whose action is Show, Enable, Disable or Delete, followed by the mapping's UUID."""
         verb, _, uuid = action.partition(" ")
         if verb == "Delete":
             self._ask_to_delete(uuid)
@@ -124,5 +129,6 @@ class _TriggerCards:
 
 
 def _table_words(table: str) -> tuple[str, ...]:
+    """Return the example command's arguments, ordered so that a name with a leading dash is not read as an option."""
     handler = ("--handler", "app.handler")
     return (*handler, "--", table) if table.startswith("-") else (table, *handler)

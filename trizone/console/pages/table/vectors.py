@@ -1,4 +1,8 @@
-"""Searches a table's vector indexes."""
+"""Draws a table's Vectors tab, which finds the items nearest to a vector.
+
+An index's *search schema* names the attributes that narrow a search: its partition key (HASH), and optional filters
+(INLINE_FILTER).
+"""
 
 from __future__ import annotations
 
@@ -67,6 +71,7 @@ class _VectorSearch:
         schema.show(self._index.value)
 
     def _draw_form(self) -> Redrawn[str]:
+        """Draw the form, and return the container for the fields that depend on the chosen index."""
         names = list(self._table.vector_spaces)
         with box("line"):
             self._index = choice_field("Vector index", names, names[0])
@@ -122,6 +127,7 @@ class _VectorSearch:
         self._results.visible = True
 
     async def _take(self) -> None:
+        """Fill in the form from the item whose key the user has typed."""
         with self._problem.catching():
             if missing := [name for name, field in self._key.items() if not field.value]:
                 raise ValueError(f"Fill in the item's {' and '.join(missing)}")
@@ -129,16 +135,17 @@ class _VectorSearch:
             self._fill(await self._stored(key))
 
     def _fill(self, item: Item | None) -> None:
-        """Its vector, and its value of the index's partition key."""
+        """Copy the item's vector and its partition key in the index into the form. Raises ValueError for None."""
         self._vector.value = vector_text(self._table, self._index.value, item)
         for name, kind in self._table.search_schema(self._index.value, "HASH").items():
             self._values[name].value = (item or {}).get(name, {}).get(kind, self._values[name].value)
 
     async def _stored(self, key: Item) -> Item | None:
-        """A result lacks the vector, and may be a projection."""
+        """Read the whole item, since a search result lacks the vector and may be a projection."""
         return (await asyncio.to_thread(self._session.send, get_item(self._table, key))).get("Item")
 
     async def _pick(self, action: str) -> None:
+        """Handle a click on a result: search for similar items, or open it if the action is only its position."""
         with self._problem.catching():
             if (item := await self._stored(self._items[int(action.removeprefix(_SIMILAR))])) is None:
                 raise ValueError("The item has been deleted meanwhile")
