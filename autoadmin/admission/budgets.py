@@ -1,6 +1,11 @@
 """The balance of each token bucket that several nodes share, and each node's share of it. Pure.
 
-Nodes spend first and report afterwards. What they overspend becomes debt, so the long-term rate is exact.
+The buckets hold capacity units, and enforce throughput limits across storage nodes. Nodes spend first and report
+afterwards. What they overspend becomes debt, so the long-term rate is exact.
+
+A report (`BucketUsage`) has the units consumed and refused since the last one, which together are the node's *demand*,
+and the node's own estimate of the `balance`. service.py passes it to `Budgets.grant`. The reply has the balance, and
+the *share*: the fraction of the balance and of the refill rate that this node may spend.
 """
 
 from __future__ import annotations
@@ -17,8 +22,10 @@ EQUAL_PART: Final = 0.2
 
 
 class _Account:
+    """The state of one bucket."""
+
     def __init__(self, usage: admission_pb2.BucketUsage, now: float) -> None:
-        self._balance = usage.balance + usage.consumed
+        self._balance = usage.balance + usage.consumed  # `settle` is about to subtract this same report's consumption
         self._rate, self._capacity = usage.rate, usage.rate * usage.burst_seconds
         self._updated_at = now
         self._demands: dict[int, tuple[float, float]] = {}  # by node: decayed units, and the time of its last report
@@ -26,15 +33,17 @@ class _Account:
     def settle(self, usage: admission_pb2.BucketUsage, now: float) -> float:
         """Book a report and return the balance."""
         elapsed = now - self._updated_at
-        refill = elapsed * max(self._rate, usage.rate)  # the time of a change is unknown
+        refill = elapsed * max(self._rate, usage.rate)  # the rate may have changed at any time: assume the higher
         self._rate, self._capacity, self._updated_at = usage.rate, usage.rate * usage.burst_seconds, now
         self._balance = min(self._capacity, self._balance + refill - usage.consumed)
-        if elapsed > LEASE_SECONDS:  # the bucket overflowed before this demand, or reports were lost
+        # After a long gap, that may be too high: the bucket may have been full before the consumption began, or reports
+        # were lost. So it must not exceed the node's estimate.
+        if elapsed > LEASE_SECONDS:
             self._balance = min(self._balance, usage.balance)
         return self._balance
 
     def share(self, node: int, demand: float, now: float) -> float:
-        """Record a node's demand and return its share."""
+        """Record a node's demand and return its share. Its earlier demand decays by a factor of e each second."""
         before, at = self._demands.get(node, (0.0, now))
         self._demands = {each: known for each, known in self._demands.items() if now - known[1] <= LEASE_SECONDS}
         self._demands[node] = (before * math.exp(at - now) + demand, now)

@@ -1,4 +1,8 @@
-"""The units that each table and global index consumed, by minute. Pure."""
+"""The units that each table and global index consumed, by minute. Pure.
+
+service.py adds the capacity units that storage nodes report, and auto scaling reads the averages. A global index has a
+table id of its own. Callers that need a finer resolution shorten the "minute" with `minute_seconds`.
+"""
 
 from __future__ import annotations
 
@@ -16,16 +20,16 @@ class Consumption:
     def __init__(self, since: float, minute_seconds: float = 60.0) -> None:
         self._since = since
         self._minute_seconds = minute_seconds
-        self._minutes: dict[int, dict[int, Rates]] = {}
+        self._minutes: dict[int, dict[int, Rates]] = {}  # by table id, then by the minute's number
         self._peaks: dict[int, Rates] = {}
 
     def add(self, table: int, read: float, write: float, now: float) -> None:
-        """Count consumed units."""
+        """Add read and write units to the current minute's average rates, and raise the table's peak to those."""
         minutes, minute = self._minutes.setdefault(table, {}), self._minute(now)
         before, peak = minutes.get(minute, (0.0, 0.0)), self.peak(table)
         rates = minutes[minute] = (before[0] + read / self._minute_seconds, before[1] + write / self._minute_seconds)
         self._peaks[table] = (max(peak[0], rates[0]), max(peak[1], rates[1]))
-        if len(minutes) > MINUTES_KEPT + 1:
+        if len(minutes) > MINUTES_KEPT + 1:  # the finished minutes and the current one
             del minutes[min(minutes)]
 
     def minutes(self, table: int, now: float) -> list[Rates]:

@@ -1,4 +1,11 @@
-"""The decayed load of each partition, from the totals and sampled keys that its replicas report. Pure."""
+"""The decayed load of each partition, from the totals and sampled keys that its replicas report. Pure.
+
+service.py adds the reports. The results decide where a hot partition splits, and show users their hot keys.
+
+A row key begins with the hash of its partition key (`HASH_SIZE` bytes), and the items with one hash form a
+*collection*. Load is demand in capacity units, so it includes throttled (*refused*) requests. Among the sampled keys,
+a write unit counts `WRITE_WEIGHT` times as much as a read unit.
+"""
 
 from __future__ import annotations
 
@@ -20,7 +27,10 @@ _TRENDS_MAX: Final = 64
 
 
 class _Trend:
-    """How many of a collection's recent writes went above all earlier ones."""
+    """Detects a collection whose sort keys only rise. A split would not help it, as all writes would go to one side.
+
+    `rising` is a moving average of the share of writes whose key is above `highest`, the highest key seen before.
+    """
 
     __slots__ = ("highest", "rising")
 
@@ -35,7 +45,11 @@ class _Trend:
 
 
 class _PartitionLoad:
-    """Uses forward decay: new weights grow with time, so old ones need rescaling only now and then."""
+    """One partition's exponentially decayed sums and sketches of keys.
+
+    It uses forward decay: instead of shrinking all stored weights as time passes, it inflates each new one by the
+    inverse of the decay since `_origin`. Readers multiply by `_decay`. `_rescale` moves the origin to prevent overflow.
+    """
 
     def __init__(self, now: float) -> None:
         self.reported_at = self._origin = now
@@ -51,7 +65,7 @@ class _PartitionLoad:
         self.reported_at, growth = now, 1 / self._decay(now)
         for name, traffic, factor in (("read", usage.read, growth), ("write", usage.write, WRITE_WEIGHT * growth)):
             self._sums[name] += (traffic.consumed + traffic.refused) * growth
-            self._sums["refused"] += traffic.refused_here * growth
+            self._sums["refused"] += traffic.refused_here * growth  # only what the partition's own limit refused
             for key, weight in zip(traffic.samples.keys, traffic.samples.weights, strict=True):
                 self._add_sample(key, weight * factor)
         for key, weight in zip(usage.throttled.keys, usage.throttled.weights, strict=True):
@@ -66,6 +80,7 @@ class _PartitionLoad:
         self._collections.add(key[:HASH_SIZE], weight)
 
     def _follow_trends(self, keys: list[bytes]) -> None:
+        """Update the trends of the two collections that a report writes most. `_trends` is an LRU cache."""
         for hash_, _ in Counter(key[:HASH_SIZE] for key in keys).most_common(2):
             trend = self._trends[hash_] = self._trends.pop(hash_, _Trend())
             trend.add([key for key in keys if key.startswith(hash_)])
@@ -83,6 +98,7 @@ class _PartitionLoad:
             sketch.scale(factor)
 
     def totals(self, now: float) -> Load:
+        """Return the rates, without keys. A steady rate adds up to a decayed sum of `_MEAN_LIFE` times that rate."""
         per_second = self._decay(now) / _MEAN_LIFE
         return Load(
             self._sums["read"] * per_second, self._sums["write"] * per_second, self._sums["refused"] * per_second
@@ -92,6 +108,7 @@ class _PartitionLoad:
         return next((share for _, share in self._collections.top(1 / (self._sums["sampled"] or 1))), 0.0)
 
     def load(self, now: float) -> Load:
+        """Return the rates and keys. `top(factor)` gives (key, weight * factor) pairs, the heaviest first."""
         totals, per_second, share = self.totals(now), self._decay(now) / _MEAN_LIFE, 1 / (self._sums["sampled"] or 1)
         collections = self._collections.top(share)
         trend = self._trends.get(collections[0][0]) if collections else None

@@ -19,7 +19,11 @@ from trizone.dynamo.throughput_limits import ThrottlingPolicy
 
 
 def with_policy(catalog: Catalog, configured: ThrottlingPolicy) -> CatalogChange | None:
-    """Store the settings. An operator's choice of the mode lasts until the setting `throttling` itself changes."""
+    """Return the change that stores the configured policy; None if it is stored, or the cluster is too old for it.
+
+    A policy's `throttling` is the configured mode, and its `mode` the one in effect, which an operator may override at
+    run time. The override lasts until the configured mode itself changes.
+    """
     stored = policy_of(catalog.topology)
     mode = stored.mode if stored.throttling == configured.throttling else configured.throttling
     wanted = msgspec.structs.replace(configured, mode=mode)
@@ -35,7 +39,8 @@ async def publish_policy(control: Control, adoption: Adoption, settings: AutoAdm
     control.listen(changed.set)
     while True:
         changed.clear()
-        # A catalog without nodes may yet be replaced by a node's copy.
+        # If auto-admin has lost its disk, it will replace its catalog by a storage node's newer copy. That is due while
+        # `adoption.needed`, and cannot be ruled out before any node has registered.
         is_final = control.serving and control.topology.nodes and not adoption.needed
         if is_final and with_policy(control.catalog, configured) is not None:
             with suppress(NotLeader, LeadershipLost, OSError):

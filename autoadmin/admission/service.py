@@ -1,4 +1,9 @@
-"""Answers the nodes' usage reports with budgets, and routers' questions for hot keys."""
+"""Answers the nodes' usage reports with budgets, and routers' questions for hot keys.
+
+Storage nodes report the capacity units that they have served or throttled (*refused*), with samples of the keys. A
+*budget* is a node's allowance from a token bucket that several nodes share. The same reports feed `loads`, which
+decides on splits, and `consumption`, which drives auto scaling. A *collection* is all items with one partition key.
+"""
 
 from __future__ import annotations
 
@@ -22,7 +27,7 @@ BUSIEST_PARTITIONS: Final = 500
 
 
 class Admission:
-    """Keeps no durable state: each new leader of auto-admin starts empty."""
+    """Serves Admin/Usage and Admin/HotKeys. It keeps no durable state: each new leader of auto-admin starts empty."""
 
     def __init__(self, control: Control, clock: Clock) -> None:
         self._control = control
@@ -35,11 +40,12 @@ class Admission:
         self._budgets = Budgets()
         self.loads = Loads()
         self.consumption = Consumption(self._expired_at)
+        # Finer series for `hot_keys`. What `Consumption` calls a minute lasts only `CAPACITY_STEP_SECONDS` in them.
         self._recently_consumed = Consumption(self._expired_at, CAPACITY_STEP_SECONDS)
         self._recently_refused = Consumption(self._expired_at, CAPACITY_STEP_SECONDS)
 
     async def usage(self, message: bytes) -> bytes:
-        """Admin/Usage."""
+        """Serve Admin/Usage: record a node's report, and reply with a budget for each bucket in it."""
         report, now = admission_pb2.UsageReport.FromString(message), self._clock.boottime()
         if report.cluster_id != self._control.topology.cluster_id:
             return b""
@@ -52,12 +58,16 @@ class Admission:
         return admission_pb2.UsageReply(budgets=budgets).SerializeToString()
 
     async def hot_keys(self, message: bytes) -> bytes:
-        """Admin/HotKeys. It includes partitions that have split lately, as their load still decays."""
+        """Serve Admin/HotKeys: reply with a table's busiest and most throttled keys, and its recent rates.
+
+        It includes partitions that have split lately, as their load still decays.
+        """
         request, now = admission_pb2.HotKeysRequest.FromString(message), self._clock.boottime()
         topology = self._control.topology
         if request.cluster_id != topology.cluster_id:
             return b""
         loads = [self.loads.of(each.id, now) for each in topology.partitions.values() if each.table == request.table]
+        # The weights of busy keys are shares of their partition's `traffic`. Those of throttled keys are rates already.
         return admission_pb2.HotKeysReply(
             collections=_hottest((load.collections, load.traffic) for load in loads),
             items=_hottest((load.items, load.traffic) for load in loads),
@@ -91,7 +101,7 @@ def _unit_rates(steps: Iterable[Rates]) -> list[admission_pb2.UnitRates]:
 
 
 def _hottest(partitions: Iterable[tuple[Weights, float]]) -> admission_pb2.Samples:
-    """The heaviest keys of all partitions, each with its weights and their factor."""
+    """Return the heaviest keys overall, given each partition's (key, weight) pairs and a factor to scale them by."""
     sums: defaultdict[bytes, float] = defaultdict(float)
     for weights, factor in partitions:
         for key, weight in weights:

@@ -1,4 +1,7 @@
-"""Bounded summaries of weighted keys: the heaviest ones, and their distribution in key order. Pure."""
+"""Bounded summaries of weighted keys: the heaviest ones, and their distribution in key order. Pure.
+
+loads.py keeps them for each partition, to find its hot keys and the key at which a split would halve its load.
+"""
 
 from __future__ import annotations
 
@@ -19,13 +22,14 @@ class TopKeys:
     def __init__(self) -> None:
         self._weights: dict[bytes, float] = {}
         self._floors: dict[bytes, float] = {}  # the most that a key may have had before it entered
-        self._floor = 0.0
+        self._floor = 0.0  # the most that any evicted key may have had, and so the floor of the next new key
 
     def add(self, key: bytes, weight: float) -> None:
         """Count a key."""
         self._weights[key] = self._weights.get(key, 0.0) + weight
         self._floors.setdefault(key, self._floor)
         if len(self._weights) > 2 * TOP_KEYS:
+            # Keep the `TOP_KEYS` with the highest possible weight. `dropped` has (that bound, key), in rising order.
             dropped = sorted((self._floors[each] + held, each) for each, held in self._weights.items())[:-TOP_KEYS]
             self._floor = dropped[-1][0]
             for _, each in dropped:
@@ -42,7 +46,7 @@ class TopKeys:
 
 
 class KeyHistogram:
-    """A histogram over row keys with bins of about equal weight, so it resolves a single item collection too.
+    """A histogram over row keys with bins of about equal weight, so that bins are narrow where the load is high.
 
     Light neighbours merge into the one at their weighted median, which keeps the weight from drifting to one side.
     """
@@ -66,7 +70,10 @@ class KeyHistogram:
         return tuple(sorted(_scaled(self._weights, 1 / total).items())) if total else ()
 
     def _merge(self) -> None:
-        """Leaves at most 2 * `BINS` + 1 bins, as any two neighbours exceed the limit together."""
+        """Merge runs of neighbouring keys that together have at most 1 / `BINS` of the weight.
+
+        That leaves at most 2 * `BINS` + 1 bins, as any two neighbours then exceed the limit together.
+        """
         limit, held = sum(self._weights.values()) / BINS, 0.0
         bins: list[list[tuple[bytes, float]]] = []
         for key, weight in sorted(self._weights.items()):
@@ -79,6 +86,7 @@ class KeyHistogram:
 
 
 def _merged(members: list[tuple[bytes, float]]) -> tuple[bytes, float]:
+    """Return the key at the weighted median of these (key, weight) pairs, and their total weight."""
     total, below = sum(weight for _, weight in members), 0.0
     for key, weight in members[:-1]:
         below += weight

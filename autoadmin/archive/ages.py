@@ -12,7 +12,7 @@ from trizone.cluster.archive.manifest import DAY_MS
 from trizone.cluster.runtime.clock import Clock, knows_time, may_delete_by_age
 
 GUESS_ERROR_MS: Final = 100 * 365 * DAY_MS
-"""A guessed time can be that of a machine which has started in 1970."""
+"""How far a guessed time may be behind: a machine's clock can start in 1970."""
 
 
 def latest_possible_ms(clock: Clock) -> int:
@@ -25,10 +25,10 @@ class Ages:
 
     def __init__(self, clock: Clock) -> None:
         self._clock = clock
-        self._seen_at: dict[int, float] = {}
+        self._seen_at: dict[int, float] = {}  # for each stored time that lay in the future: the boot time of that
 
     def has_expired(self, time_ms: int, lifetime_s: float) -> bool:
-        """Return whether something from that time may be deleted."""
+        """Return whether `lifetime_s` has passed since the Unix time `time_ms`; False without an agreed time."""
         if not may_delete_by_age(self._clock):
             return False
         now = self._clock.boottime()

@@ -5,6 +5,10 @@ The archive holds backups and recovery windows. A cluster writes one folder in i
 back or copied, the claim has a *divergence*, and the cluster *forks*: it goes on in a new folder, whose *parents* are
 the former ones. Until it has copied what it needs from them, it *pins* them, so that nothing expires there (pins.py).
 
+`ROOTS.get(records, OWN)` is the catalog's record of the folder, or None if the archive was never used. A table's
+*manifest* lists its objects. The archive *follows* a table while it copies its changes. A table is *locked* while its
+encryption key cannot be used.
+
 service.py creates the `Archiver`, and table_archiver.py does the work for each table.
 """
 
@@ -125,6 +129,7 @@ class Archiver:
         claim = self._claim
         stored: list[int] = []
         has_histories = context.control.topology.enabled(Feature.ARCHIVE_HISTORIES)
+        # A claim is taken anew once an upgrade enables this feature, because only such claims are recorded.
         is_current = claim is not None and self._is_claimed and claim.has_histories == has_histories
         if claim is None or not (is_current or claim.divergence):
             claim, stored = await self._take_claim()
@@ -136,10 +141,11 @@ class Archiver:
         needs = context.needs()
         before = self._needs
         self._needs = needs
+        # A table that is stored but no longer needed gets a task too, which cleans up its folder.
         for table in sorted({*needs, *stored} - self.tables.keys()):
             self.tables[table] = TableArchiver(table, claim, context)
             self._tasks[table] = self._supervised.restarting("table_archiver", self.tables[table].run)
-        if needs is not before:
+        if needs is not before:  # the same object is returned until the catalog changes
             for table, archiver in self.tables.items():
                 if needs.get(table) != before.get(table):
                     archiver.wake()
@@ -181,7 +187,7 @@ class Archiver:
             try:
                 copies = await latest_copies(self._store, root)
             except ObjectStoreError as error:
-                return not isinstance(error, ArchiveDamagedError)
+                return not isinstance(error, ArchiveDamagedError)  # keep the pin in doubt; a damaged copy needs none
             self._named_parents = {key: at for copy in copies for key, at in copy.sources_in(parents).items()}
         backups = BACKUPS.all(self._context.control.topology.records)
         return any(key in backups and backups[key].source != source for key, source in self._named_parents.items())
@@ -325,6 +331,7 @@ class Archiver:
         fork = root.fork
         inheriting = sum(each.is_inheriting for each in self.tables.values())
         needed = f". Tables that still need the former folder: {inheriting}" if inheriting else ""
+        # `_named_parents` is None while it is unknown, so only an empty dict shows that no backup names a parent.
         if not needed and (self._named_parents != {} or self._is_read(fork.parents)):
             needed = ". It may still need the former folder"
         if needed or abs(self._context.clock.wall() - fork.time) < REPORTED_S:

@@ -32,7 +32,7 @@ class BackupRuns:
         """The manifests that `read_ahead` has yet to read."""
 
     async def stored(self, damaged: Collection[str]) -> list[str]:
-        """List the manifests, and forget those that are gone, replaced or `damaged`."""
+        """Return the names of the stored manifests. Evict from the cache those that are gone, replaced or `damaged`."""
         prefix = self._folder.backups
         before = self._etags
         listed = {each.key.removeprefix(prefix): each.etag async for each in self._folder.store.list(prefix)}
@@ -46,7 +46,7 @@ class BackupRuns:
     async def read_ahead(self, damaged: Collection[str]) -> bool:
         """Read a few new manifests. Returns whether that was all."""
         unread = self.unread or [name for name in await self.stored(damaged) if name not in self._runs]
-        self.unread = []
+        self.unread = []  # stays empty after a failure, so that the next call lists the manifests again
         for failure in await asyncio.gather(*map(self._read, unread[:READS_PER_STEP])):
             if failure is not None:
                 raise failure

@@ -46,7 +46,10 @@ class GapError(Exception):
 
 
 def timed(rows: list[ChangeRow], through: int, now: int) -> list[ChangeRow]:
-    """Return one partition's rows with times above `through` that never fall, rounded up to the next millisecond."""
+    """Return one partition's rows with times above `through` that never fall, rounded up to the next millisecond.
+
+    Each row gets its own timestamp, capped at `now`, plus 1 ms; or the previous row's time if that is later.
+    """
     time = through + 1
     return [(key, time := max(time, min(stamp, now) + 1), before, after) for key, stamp, before, after in rows]
 
@@ -54,7 +57,7 @@ def timed(rows: list[ChangeRow], through: int, now: int) -> list[ChangeRow]:
 def _added_items(change: ChangeRow) -> int:
     """Return 1 if the change creates an item, -1 if it deletes one, and otherwise 0."""
     _, _, before, after = change
-    existed = len(before) > codec.HEADER_SIZE
+    existed = len(before) > codec.HEADER_SIZE  # an absent item has no bytes beyond the header
     exists = len(after) > codec.HEADER_SIZE
     return exists - existed
 
@@ -92,6 +95,7 @@ class ChangeCopy:
         """The saved manifest's last time, with the nodes' counts. After a flush, the item count is of that time."""
         folder = self._writer.folder
         time = self._writer.saved.through
+        # The nodes counted at the last read, so the items that were added after `time` must be subtracted.
         late = sum(count for at, count in (self._late or {}).items() if at > time)
         items = sum(partition_items for partition_items, _ in self._counts.values())
         size = sum(partition_size for _, partition_size in self._counts.values())
@@ -100,7 +104,8 @@ class ChangeCopy:
     def _start(self, position: int, epoch: int, through: int) -> Cursor:
         """Return a partition's first cursor.
 
-        Its `mark`, which identifies the log's history, stays 0 while older nodes may run: they would not advance it.
+        Its `mark` is the position of the last change read. A leader checks it, with `mark_crc`, to detect that its log
+        is not the one that was archived. It stays 0 until `has_histories`, because older nodes would not advance it.
         """
         return Cursor(position, epoch, through, position if self._writer.claim.has_histories else 0)
 
@@ -134,7 +139,7 @@ class ChangeCopy:
         if is_urgent or (self._rows and (failure is not None or not postpone())):
             await self._save()
         if self._writer.spare.cursors and self._writer.spare.cursors.keys() != self._cursors.keys():
-            await self._writer.settle()
+            await self._writer.settle()  # after a split, bring the spare up to date, so that it needs no sealed parent
         await self._release_parents()
         if failure is not None:
             raise failure
@@ -195,6 +200,8 @@ class ChangeCopy:
             return error
         if reply.archive.diverged:
             reason = f"the archive has changes of partition {partition_id} that its log lacks"
+            # The cluster was rolled back or copied. DivergedError moves it to a new archive folder. With an `inherited`
+            # cursor it has moved already, and the table only has to start over.
             return GapError(reason) if cursor.inherited else DivergedError(reason)
         if reply.archive.gap:
             return GapError(f"partition {partition_id} has given up changes that were not archived")
@@ -251,5 +258,6 @@ class ChangeCopy:
                 with contextlib.suppress(ApiError):
                     request = storage_pb2.ArchiveRead(changes=True, confirmed=FOREVER)
                     reply = await read_partition(self._calls, parent, request)
+                    # `sealed_at` is the position of the split, or 0. The partition has recorded a confirmation past it.
                     if 0 < reply.archive.sealed_at <= reply.reader_position:
                         self._released.add(parent.id)

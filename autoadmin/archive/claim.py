@@ -109,7 +109,11 @@ class FolderClaim:
 
     @property
     def _record(self) -> ArchiveRoot:
-        """The catalog's current record of the archive folder, with the latest claims."""
+        """The catalog's current record of the archive folder, with the latest claims.
+
+        Its `claims` counts all claims so far, and `steps` maps the names of the latest ones to their steps.
+        `lists(name)` says whether an object's claim is among those, at a step that the catalog has reached.
+        """
         return ROOTS.get(self._control.topology.records, OWN) or ArchiveRoot(self.root)
 
     async def take(self, location: str, random: RandomSource) -> None:
@@ -153,6 +157,7 @@ class FolderClaim:
 
     def inherits(self, name: str) -> bool:
         """Return whether an object in a parent's folder was written before the histories parted."""
+        # A name without a step can be judged only by its claim.
         return self._record.lists(name) if names.step_of(name) is not None else self.knows(name)
 
     def diverge(self, reason: str) -> NoReturn:
@@ -186,7 +191,7 @@ class FolderClaim:
                 await verification.run_unless_recent(within_s)
         if self.divergence:
             raise DivergedError(self.divergence)
-        if not self._control.newest:
+        if not self._control.newest:  # this member no longer holds the leader's lease
             raise NotLeader
 
     async def check_upload(self) -> None:

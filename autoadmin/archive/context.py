@@ -137,7 +137,10 @@ class ArchiverContext:
         await self._pace.take(size)
 
     async def pace_backup(self, size: int, *, busy: bool = False) -> None:
-        """Wait as `pace` does, but not for the default limit unless the bytes came from a `busy` node."""
+        """Wait as `pace` does, but only if the node is `busy`, or the operator has changed the rate limit.
+
+        By default, snapshots and backups thus run at full speed while they disturb no client.
+        """
         if busy or self.settings.archive_bytes_per_second != DEFAULT_ARCHIVE_BYTES_PER_SECOND:
             await self.pace(size, busy=busy)
 
@@ -147,12 +150,16 @@ class ArchiverContext:
         The table's lag counts as waiting, since a table that was idle has already waited to be polled.
         """
         now = self.clock.boottime()
+        # Uploads get evenly spaced slots. The unused slots of the last second may still be taken.
         next_free_at = max(self._upload_at, now - 1) + 1 / UPLOADS_PER_SECOND
         self._upload_at = min(next_free_at, now + UPLOAD_WAIT_MAX_S)
         return max(0.0, min(self._upload_at - now, UPLOAD_WAIT_MAX_S - lag_s))
 
     def look_at_space(self) -> None:
-        """Update `is_short_of_space`. A folder may be on the disk of a storage node."""
+        """Update `is_short_of_space`.
+
+        An archive in a local folder may share a storage node's disk, so it also counts as short when any node is.
+        """
         is_full = self.clock.boottime() - self.full_at < SHORT_OF_SPACE_S
         is_folder = self.settings.archive.startswith("file:")
         self.is_short_of_space = is_full or (is_folder and bool(self.control.view.short_of_space()))

@@ -38,12 +38,14 @@ LARGE_BYTES: Final = 4 << 20
 def with_fork(catalog: Catalog, parent: str, reason: str, now: float, random: bytes) -> CatalogChange | None:
     """Return the catalog change that gives the cluster a new folder, or None if it has left `parent` already.
 
-    Backups that `parent` was still copying are read through its folder, because it may have their only copy by now.
+    If `parent` is itself a fork, some finished backups may still point to an older folder, from which it was copying
+    them. They are pointed to `parent` instead, because it may have their only copy by now.
     """
     root = ROOTS.get(catalog.topology.records, OWN)
     if root is None or root.name != parent:
         return None
     fork = Fork(root.lineage, now, reason, catalog.counters.table)
+    # The new folder has had 0 claims. It keeps the old ones (`steps`), which identify the objects that it inherits.
     new = ArchiveRoot(new_root_name(catalog.topology.cluster_id, random), root.location, 0, root.steps, fork)
     moved = {}
     for key, backup in BACKUPS.all(catalog.topology.records).items():
@@ -99,7 +101,7 @@ async def inherit_cluster_backups(claim: FolderClaim, topology: Topology) -> Non
         root, _, name = each.key.removeprefix(CATALOGS).rpartition("/")
         if each.key == cluster_backup_key(claim.root, name):
             own.add(name)
-        if not root or root in parents:
+        if not root or root in parents:  # if the key names no history, `copy.root` decides below
             candidates[each.key] = name
     for parent in parents:  # add those that a parent has deleted, but still keeps for the grace period
         prefix = names.root_prefix(parent) + RETIRED_CATALOGS
@@ -107,6 +109,7 @@ async def inherit_cluster_backups(claim: FolderClaim, topology: Topology) -> Non
             candidates[prefix + name] = Retired.parse(name).name
     backups = {key for key, backup in BACKUPS.all(topology.records).items() if not backup.foreign}
     for key, name in candidates.items():
+        # `LATEST` marks the automatic copy of the current catalog, which each history writes for itself.
         if name in own or name.startswith(LATEST) or not names.CLUSTER_BACKUP.fullmatch(name):
             continue
         with contextlib.suppress(ArchiveDamagedError, NoSuchKeyError):

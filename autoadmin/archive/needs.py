@@ -96,7 +96,7 @@ def needs_of(topology: Topology) -> dict[int, Needs]:
         if source is None or source.root != root.name:
             continue
         if job.running:
-            if not source.backup:
+            if not source.backup:  # it reads through the table's manifest, not a backup's own
                 needs[source.table].periods.append(source.period)
             needs[source.table].is_read = True
         elif source.table in needs:
@@ -111,6 +111,7 @@ def _has_recovery(record: CatalogTable) -> bool:
 def _add_backups(needs: defaultdict[int, Needs], topology: Topology, root: ArchiveRoot) -> None:
     """Add the catalog's unfinished, finished and deleted backups to the needs of their tables."""
     for key, backup in BACKUPS.all(topology.records).items():
+        # `available` means finished. A system backup is finished without its table, so it needs no further changes.
         if not backup.available and (backup.expires or topology.live_table(backup.table.id)):
             needs[backup.table.id].creating[key] = backup
             needs[backup.table.id].follows |= not backup.expires
@@ -118,9 +119,10 @@ def _add_backups(needs: defaultdict[int, Needs], topology: Topology, root: Archi
         if source is None or not backup.is_of(root):
             continue
         own = needs[source.table]
-        if not backup.available:  # it may have to use a later snapshot, or an earlier one if the table is gone
+        if not backup.available:
+            # Its snapshot may prove damaged. Keep all later ones, and for a system backup all earlier ones too.
             own.periods.append(Period(0 if backup.expires else source.period.first, FOREVER))
-        elif source.backup and source.root == root.name:
+        elif source.backup and source.root == root.name:  # it has a manifest of its own, in this folder
             own.listed.add(source.backup)
         else:
             if source.root == root.name:
@@ -155,7 +157,10 @@ def without_expired_backups(catalog: Catalog, now: float | None) -> CatalogChang
 
 
 def with_dated_backups(catalog: Catalog, now: float) -> CatalogChange | None:
-    """Begin the lifetime of the system backups that were made without an agreed time."""
+    """Begin the lifetime of the system backups that were made while the clock was unreliable (`undated`).
+
+    `created` moves by as much as `expires`, which corrects the clock's error in it.
+    """
     expires = now + SYSTEM_BACKUP_S
     dated = {
         key: replace(backup, created=backup.created + expires - backup.expires, expires=expires, undated=False)
@@ -201,6 +206,8 @@ def with_system_backup(
     # Below this feature level, release 288832b may lead next, and it would delete an unfinished system backup.
     available = not catalog.topology.enabled(Feature.ARCHIVE_HISTORIES)
     backup = Backup(name, recorded_table(table), time, cut.source, cut.items, cut.size, available, exact=cut.exact)
+    # An inexact cut is that of a table whose encryption key is unusable. `locked_s` is how long before the deletion its
+    # archive ends. The backup's lifetime still counts from the deletion.
     locked_s = 0.0 if cut.exact or now is None else max(0.0, now - time)
     backup = replace(backup, expires=time + locked_s + SYSTEM_BACKUP_S, locked_s=locked_s, undated=now is None)
     return with_records(catalog, BACKUPS, {backup_id(table.name, time, bytes(4)): backup}, deletion) or deletion

@@ -20,7 +20,8 @@ async def read_partition(
 
     Raises ApiError otherwise. There is no timeout here, because the executor decides when a node is silent.
     """
-    failure = f"Partition {partition.id} does not answer"  # an error in a variable would form a cycle with this frame
+    # Only the text is shared: an exception kept in a local would form a reference cycle through its traceback.
+    failure = f"Partition {partition.id} does not answer"
     table = calls.topology.live_table(partition.table)
     if table is None:
         raise unavailable(failure)

@@ -3,7 +3,8 @@
 A cluster writes one folder, its *history*. After a rollback or a copy, it continues in a new one, a *fork*, whose
 *parents* are the former folders. The fork pins its parents until it has copied what it inherits from them.
 
-A pin is the empty object `pins/FORK/PARENT/UNTIL`, so it may use a disk's reserve, and one listing finds all pins.
+A pin is the empty object `pins/FORK/PARENT/UNTIL`, where UNTIL is its expiry in Unix milliseconds. Being empty, it may
+be written to a nearly full disk, and one listing reads all pins. archiver.py calls `hold` or `release` in every step.
 """
 
 from __future__ import annotations
@@ -46,7 +47,11 @@ class Pins:
         self.holders = frozenset(fork for fork, root, until in pins if root == self._root.name and int(until) > now_ms)
 
     async def hold(self, seconds: float) -> None:
-        """Pin all parents for at least so long. All attempts at one renewal write the same keys."""
+        """Pin all parents for at least so long.
+
+        The expiry is rounded up to a renewal period. So further calls in that period write nothing, and a retry after a
+        failure writes the same keys.
+        """
         seconds = max(seconds, LASTS_MIN_S)
         period = seconds / RENEWALS
         now_s = latest_possible_ms(self._clock) / 1000
@@ -57,7 +62,7 @@ class Pins:
             return
         self._may_exist = True
         try:
-            for parent in self._root.lineage[1:]:
+            for parent in self._root.lineage[1:]:  # the first is this history itself
                 await self._renew(f"{PINS}{self._root.name}/{parent}/", until)
         except ObjectStoreError as error:
             raise StoreUnavailableError(
@@ -70,7 +75,8 @@ class Pins:
         await self._store.put(prefix + until, b"")
         with contextlib.suppress(ObjectStoreError):  # old pins do no harm, and `release` reports a refusal
             others = sorted({*await names_in(self._store, prefix, _UNTIL)} - {until})
-            for other in others[:-1]:  # a listing can miss both a new object and the one that it replaces
+            # The previous pin stays, because a concurrent listing could miss both the new pin and a deleted one.
+            for other in others[:-1]:
                 await self._store.delete(prefix + other)
 
     async def release(self) -> None:

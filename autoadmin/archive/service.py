@@ -216,6 +216,7 @@ class ArchiveService:
         """
         cut = await self._flush(table.id, for_deletion=True)
         needs = self._table_needs(table.id)
+        # `creating` has the unfinished backups, and `days` is the recovery window, which is 0 if recovery is off.
         if needs.creating or (needs.days and cut is None):
             raise resource_in_use(
                 f"Attempt to change a resource which is still in use: Table is being backed up: {table.name}. Retry "
@@ -267,6 +268,7 @@ class ArchiveService:
         if not manifest.covers(cut.source.period):
             return False
         is_locked = bool(lock_reason(self._control.topology, cut.source.table))
+        # `snapshots[-1].first` is the time at which the newest snapshot began.
         if is_locked:
             return manifest.is_current and manifest.snapshots[-1].first >= manifest.sealed_since
         has_snapshot_after_damage = manifest.snapshots[-1].first >= manifest.damaged_at

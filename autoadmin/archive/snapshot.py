@@ -55,6 +55,7 @@ class SnapshotCopy:
         self._pace = context.pace_backup
         self._share = context.share
         self._rounds = 1  # about how many verifications each partition gets
+        # The snapshot's start time. The saved manifest has the table's changes from `origin` up to `through`.
         self._first = writer.saved.through if writer.saved.is_current else writer.saved.origin
         self._position = ALL_KEYS.low
         self._unverified: _Unverified | None = None
@@ -67,12 +68,16 @@ class SnapshotCopy:
         return self._position >= ALL_KEYS.high and self._unverified is None
 
     async def step(self) -> None:
-        """Upload the next run. Raises ApiError and ObjectStoreError."""
+        """Read about one run of items and upload it. Raises ApiError and ObjectStoreError.
+
+        Each request either reads a page of items or, once that is due, advances the leader's verification.
+        """
         builder = RunBuilder()
         # Progress stays in these two variables until the upload has succeeded.
         start = self._position
         unverified = self._unverified
         checked = 0  # the cost of this step's verifications, in bytes
+        # Limits this task's share of the CPU: `rest` pauses for the work since `begin`, which is called after waits.
         steps = JobSteps(self._share)
         while (start < ALL_KEYS.high or unverified) and max(builder.raw_size, checked) < manifests.RUN_BYTES:
             verifies = unverified is not None and unverified.is_due
@@ -94,7 +99,7 @@ class SnapshotCopy:
             elif verifies:  # the store is intact
                 unverified = None
             else:
-                if found.last_key:
+                if found.last_key:  # the page is not empty
                     builder.add(found.rows, start, found.last_key)
                     await steps.rest()
                     await self._pace(len(found.rows), busy=found.busy)
@@ -102,7 +107,8 @@ class SnapshotCopy:
                 start = next_key(found.last_key) if found.more else partition.high
                 size = unverified.size + len(found.rows)
                 items = unverified.items + row_count(found.rows)
-                # Rounds go by items, because the rows of small items have many times the partition's size.
+                # Verify at the partition's end, or after 1 / `_rounds` of its items. That share is not taken in bytes,
+                # because the rows of small items add up to many times the partition's reported size.
                 is_due = not found.more or (size >= manifests.RUN_BYTES and items > reply.items / self._rounds)
                 unverified = unverified._replace(size=size, items=items, is_due=is_due)
         if builder.raw_size:

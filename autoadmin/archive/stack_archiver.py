@@ -37,7 +37,8 @@ class StackArchiver:
     Each stack has an object of its own, so that neither memory nor uploads grow with the number of stacks.
 
     The copy of the catalog lists `names`, so that a lost object shows. An object is therefore written before it is in
-    `names`, and deleted only once it is not among those that the archive's copy of the catalog has `listed`.
+    `names`, and deleted only once it is not among those that the archive's copy of the catalog has `listed`. That
+    callback returns None until this leader has written such a copy.
     """
 
     def __init__(
@@ -88,7 +89,7 @@ class StackArchiver:
             digest = blake2b(row.body).digest()
             if self._stored.get(row.name) != digest:
                 copy = row if keys is None else row.sealed(keys, await context.unlock(table.id, keys))
-                await self._claim.renew()
+                await self._claim.renew()  # so that a cluster with an older catalog sees that the folder is ahead of it
                 await self._claim.put(stack_key(self._claim.root, row.name), encode_document(copy))
                 self._stored[row.name] = digest
         self.names = tuple(names)

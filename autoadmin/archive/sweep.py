@@ -7,6 +7,10 @@ may still copy from this cluster's folder, its *history* (pins.py). Names of obj
 Objects are named by the last two manifests, by each backup's manifest, and by retired manifests. A backup counts until
 the grace period after its recorded deletion has passed, whether the catalog lists it or not. While a fork pins
 the history, no grace period ends, and all objects from before the pin stay.
+
+The last two manifests are the writer's `saved` and `spare`. Its `claim` is this leader's right to write the folder.
+`needs` comes from the catalog: `listed` names the manifests of the finished backups, while `creating` and `unlisted`
+are backups that have none here yet. upkeep.py calls `step` repeatedly.
 """
 
 from __future__ import annotations
@@ -124,7 +128,11 @@ class Sweeper:
             await self._look_for_plain()
 
     async def _look_for_plain(self) -> None:
-        """Record it when the last object from before the table's encryption is gone."""
+        """Record it when the last object from before the table's encryption is gone.
+
+        Objects with names below the manifest's `plain_below` are unencrypted. While the manifest is `inherited`, more
+        of them may yet be copied from a former folder.
+        """
         saved = self._writer.saved
         if saved.plain_below and not saved.inherited:
             stored = await names_in(self._folder.store, self._folder.data, names.OBJECT)
@@ -190,19 +198,22 @@ class Sweeper:
         writer = self._writer
         folder = self._folder
         if not writer.claim.wrote(writer.spare_name) and writer.spare_name:
-            await writer.save(writer.saved)
+            await writer.save(writer.saved)  # displaces an earlier leader's spare, so that it can be retired below
         stored = await names_in(folder.store, folder.manifests, names.OBJECT)
         others = [name for name in stored if name < writer.saved_name and name != writer.spare_name]
         for claim in dict.fromkeys(names.claim_of(name) for name in others if not writer.claim.wrote(name)):
             with contextlib.suppress(NoSuchKeyError):
                 found = await folder.first_intact(name for name in reversed(others) if names.claim_of(name) == claim)
-                if found.manifest.lists or found.manifest.cursors:
+                if found.manifest.lists or found.manifest.cursors:  # otherwise it restores nothing
                     await writer.retire(found.name, await folder.store.get(folder.manifests + found.name))
         for name in others:
             await folder.store.delete(folder.manifests + name)
 
     async def _expire(self, needs: Needs) -> list[Retired]:
-        """Delete what was retired before the grace period, and return the rest."""
+        """Delete what was retired before the grace period, and return the rest.
+
+        A retired backup that the catalog still lists is kept, and only the record of its retirement is deleted.
+        """
         folder = self._folder
         kept = []
         for each in await folder.retirements():

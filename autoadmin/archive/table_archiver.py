@@ -7,6 +7,11 @@ merges, prunes and scrubs objects.
 The archive *follows* a table while it copies the table's changes. A *run* is an immutable object of sorted rows, and
 the table's *manifest* lists the runs. A `Cut` is a moment up to which the archive has all changes. After a rollback or
 a copy of the cluster, the history *forks* to a new folder and *inherits* objects from the old one, its *parent*.
+
+While the table is followed, its manifest has `cursors`, and all changes from the time `origin` to the time `through`.
+These times never fall, so they are ahead of the wall clock by `times.offset` once that was set back. In `Needs`, `days`
+is the recovery window (0 if off), `creating` has the unfinished backups, and `unlisted` the finished ones that have no
+manifest in this folder yet.
 """
 
 from __future__ import annotations
@@ -224,6 +229,7 @@ class TableArchiver:
             await writer.open()
             self.through = self.manifest.through or self.through + self.manifest.times.offset
             self._sweeper.later()
+            # A spare means that the folder was written before, so it may hold garbage already.
             if writer.spare_name or not self._needs().follows:
                 self._sweeper.soon()
         await self._use_current_keys()
@@ -316,7 +322,7 @@ class TableArchiver:
         flush = flush or self._needs_flush(needs)
         if flush or self._next_copy_at <= context.clock.boottime():
             await self._copy(changes, flush=flush)
-        if bool(needs.days) != bool(self.manifest.recovery_since):
+        if bool(needs.days) != bool(self.manifest.recovery_since):  # recovery was turned on or off
             await writer.save(replace(self.manifest, recovery_since=self.manifest.through if needs.days else 0))
         if self._snapshot is None and needs_snapshot(self.manifest, needs.days):
             self._snapshot = SnapshotCopy(writer, context)
@@ -363,7 +369,7 @@ class TableArchiver:
             return wait_s > 0
 
         await changes.copy(flush=flush, postpone=postpone)
-        if changes.holds_changes:
+        if changes.holds_changes:  # postponed: `postpone` has scheduled the next poll
             return
         self.through = changes.through
         if len(self.manifest.runs) != runs_before:

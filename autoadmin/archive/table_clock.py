@@ -4,6 +4,9 @@ The *calendar* is the wall clock, which can jump. *Archive times* order a table'
 they equal the calendar's milliseconds until that is set back, and are ahead of it by an *offset* from then on. A jump
 is found by comparing the calendar with the boot clock. A period whose changes have no reliable times is in *doubt*, and
 cannot be restored. The timeline (`trizone/cluster/archive/timeline.py`) is saved in the table's manifest.
+
+A step of more than `JUMP_MS` is recorded as a `Jump`: the archive times before and after it, and its signed size. The
+manifest's `clock` is its highest archive time, and 0 for a table that is new to the archive.
 """
 
 from __future__ import annotations
@@ -60,13 +63,17 @@ class TableClock:
         return self.time
 
     def translated(self, rows: list[ChangeRow], through: int) -> list[ChangeRow]:
-        """Return a partition's changes since `through` with archive times. One that cannot be right leaves a doubt."""
+        """Return a partition's changes since `through` with archive times.
+
+        If a row's stamp (`row[1]`) lies well outside the period since `through`, that whole period is put in doubt.
+        """
         if not rows or self.timeline is None:
             return rows
         if offset := self.offset:
             rows = [(key, stamp + offset, before, after) for key, stamp, before, after in rows]
         spans_jump = self.timeline.offset_at(through) != offset  # a stamp may then be from either side of it
-        # Stamps can follow another region's by seconds, for good. Within a short poll, that moves a change very little.
+        # A global table's stamps can stay seconds ahead, pushed by another region's clock. Tolerate that if the period
+        # is short: the caller clamps each time into the period, so the error is small.
         lead_max = JUMP_MS if self.time - through <= TOLERANCE_MS else TOLERANCE_MS
         if spans_jump or not all(through - JUMP_MS <= row[1] <= self.time + lead_max for row in rows):
             self._doubt(through, self.time + 1)
@@ -89,7 +96,7 @@ class TableClock:
         step = None if self._origin is None else origin - self._origin  # how far the calendar was set ahead
         self._origin = origin
         offset = self.offset
-        if self.timeline is None or step is None:
+        if self.timeline is None or step is None:  # no step was measured, so infer any jump from the manifest's times
             clock = self.time if saved.clock else 0
             self.timeline = timeline_at(replace(saved, clock=clock, timeline=self.timeline), wall)
         elif step > JUMP_MS:
@@ -101,7 +108,7 @@ class TableClock:
         now = wall + self.offset
         if now < self.time - TOLERANCE_MS and (step is None or step < -TOLERANCE_MS):
             self._doubt(now, self.time + 1)  # the calendar shows these times twice
-        if stopped_at := self.timeline.stopped_at:
+        if stopped_at := self.timeline.stopped_at:  # the time is known again after `_stop`
             self.timeline = replace(self.timeline, stopped_at=0)
             self._doubt(stopped_at, max(now, self.time))
 

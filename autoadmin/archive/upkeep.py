@@ -4,6 +4,9 @@ The table's *manifest* (`writer.saved`) names *runs*, which are objects of sorte
 *prune* is to drop from it what no recovery window, backup or job needs; the sweeper then deletes those objects. To
 *scrub* is to read every run and verify its checksums. After a rollback or a copy, the cluster *forks* to a new folder,
 and this module also copies the objects that it *inherits* from the former one, its *parent*.
+
+table_archiver.py calls `step` in its loop. `writer.checking(name)` catches damage and records it in the manifest.
+`writer.settle()` saves the manifest once more, so that the previous one, which is kept as a spare, equals it.
 """
 
 from __future__ import annotations
@@ -92,10 +95,11 @@ class Upkeep:
         """Drop from the manifest what lies outside the recovery window and the periods of backups and jobs."""
         saved = self._writer.saved
         wanted = list(needs.periods)
+        # The start of the recovery window, or 0 if none is recorded. It advances only while the time is reliable.
         since = saved.recovery_since
         if since and may_delete_by_age(self._context.clock) and not self._is_ahead():
             since = max(since, saved.time_before(needs.days * DAY_MS + GRACE_MS))
-        if needs.days:
+        if needs.days:  # recovery is on: keep its window, and at least the latest time
             wanted.append(Period(min(since or FOREVER, saved.latest), FOREVER))
         kept = pruned(saved, wanted)
         if kept != saved:
@@ -107,7 +111,7 @@ class Upkeep:
             await self._writer.settle()
 
     def _is_ahead(self) -> bool:
-        """Return whether the manifest ends in the future, because it does not know of a correction yet."""
+        """Return whether the manifest ends in the future, as it does just after a fast clock was set back."""
         saved = self._writer.saved
         return saved.times.calendar_time(saved.through) > self._context.now_ms() + GRACE_MS
 
@@ -127,12 +131,16 @@ class Upkeep:
             return
         if merged is not saved:
             await self._writer.save(merged)
+            # The merged runs are garbage. But if `older` has changed, runs that left may just have moved into a list.
             self._sweeper.later(
                 run.name for run in saved.runs if merged.older == saved.older and run not in merged.runs
             )
 
     async def _examine(self, suspects: dict[str, str]) -> None:
-        """Check the objects that jobs have failed on. The job's router may have had another archive."""
+        """Verify the objects that failed jobs reported as damaged. `suspects` has a text that names them, by job id.
+
+        The report alone proves nothing, because the router that ran the job may have been given another archive.
+        """
         self._examined &= suspects.keys()
         for job, named in suspects.items():
             if job not in self._examined:

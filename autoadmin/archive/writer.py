@@ -84,7 +84,7 @@ class TableWriter:
             claim.diverge(f"the archive has a manifest of table {folder.table} that is ahead of the catalog")
         for key in damaged:
             _log.warning("the archive's manifest %s is damaged, and is ignored", key)
-        if not name:
+        if not name:  # the folder has no intact manifest
             if await names_in(claim.store, folder.data, names.OBJECT):
                 await self.retire(claim.next_name(), b"")  # a lost manifest's objects get the grace period too
             manifest = replace(await inherited_manifest(claim, folder.table), scrubbed_at=self._now_ms())
@@ -96,8 +96,9 @@ class TableWriter:
     async def save(self, manifest: TableManifest) -> None:
         """Write a new manifest. The saved one becomes the spare, and the old spare is deleted if this claim wrote it.
 
-        If the set of cursors changes, the claim is renewed first. A copy of the cluster can check a cursor against its
-        own log only if it has that partition and its reader, so older copies must see this manifest as foreign.
+        If the set of cursors changes, the claim is renewed first, which makes a cluster with an older catalog reject
+        this manifest and fork. Such a cluster normally notices its rollback by checking the cursors against its logs,
+        but cannot do so for a partition that it lacks or does not archive yet.
         """
         if manifest.cursors.keys() != self.saved.cursors.keys():
             await self.claim.renew()
@@ -118,6 +119,7 @@ class TableWriter:
         if self.saved.keys is not None:
             await self.save(replace(self.saved, keys=keys))
         else:
+            # The first keys. Names sort by age, so a fresh name marks the end of the unencrypted objects, if any.
             has_objects = is_inheriting or await names_in(self.claim.store, self.folder.data, names.OBJECT)
             await self.save(with_first_keys(self.saved, keys, self.claim.next_name() if has_objects else ""))
 
@@ -149,6 +151,7 @@ class TableWriter:
         """Show the object in the status, and ask for a new snapshot."""
         saved = self.saved
         if name not in saved.damaged:
+            # Snapshots from before `damaged_at` get replaced, and `clock` is the highest time in the manifest.
             await self.save(replace(saved, damaged=(*saved.damaged, name), damaged_at=saved.clock + 1))
             _log.error("the archive's object %s of table %d is damaged or missing", name, self.folder.table)
 
@@ -224,7 +227,7 @@ class TableWriter:
         builder = RunBuilder()
         times = list(map(itemgetter(1), rows))
         for block in in_blocks(sorted(rows, key=itemgetter(0))):
-            builder.add(msgspec.msgpack.encode(block), block[0][0], block[-1][0])
+            builder.add(msgspec.msgpack.encode(block), block[0][0], block[-1][0])  # with its first and last key
             await asyncio.sleep(0)
         return replace(await self.put_run(builder), first=min(times), last=max(times), level=level)
 

@@ -26,6 +26,7 @@ def _table_change(operation: str, request: admin_pb2.TableRequest, _topology: To
 def _user_change(request: admin_pb2.UserRequest, topology: Topology) -> AdminChange:
     new = decode_user(request.definition)
     known = topology.users.get(new.id)
+    # A `user_version` of 0 creates the user, which is then compared with a blank one.
     old = known.user if known and request.user_version else User(new.name, 0.0)
     return AdminChange(
         "UpdateUser" if request.user_version else "CreateUser", new.name, ",".join(_differences(old, new))
@@ -67,7 +68,7 @@ def _split(request: admin_pb2.SplitRequest, topology: Topology) -> AdminChange:
 
 def _node_change(request: admin_pb2.NodeRequest, _topology: Topology) -> AdminChange | None:
     detail = f"change:{request.Change.Name(request.change).lower()}"
-    return AdminChange("ManageNodes", request.node, detail) if request.change else None
+    return AdminChange("ManageNodes", request.node, detail) if request.change else None  # 0 only lists the nodes
 
 
 class AuditedMethod(NamedTuple):
@@ -97,7 +98,7 @@ AUDITED: Final[Mapping[str, AuditedMethod]] = {
     "Admin/Nodes": AuditedMethod(admin_pb2.NodeRequest, admin_pb2.NodeReply, _node_change),
 }
 _ONLY_OF_OPERATORS: Final = ("Admin/PutUser", "Admin/DeleteUser", "Admin/Rows")
-"""They are audited even if the caller gives no login, as the commands of older versions do."""
+"""Methods that only operators call. They are audited even without a login, which older commands do not send."""
 
 
 class OperatorAudit:
@@ -117,6 +118,7 @@ class OperatorAudit:
         return partial(self._serve, method, handler) if method in AUDITED else handler
 
     async def _serve(self, method: str, handler: UnaryHandler, message: bytes) -> bytes:
+        """Run the handler, and audit the call if an operator makes a change. Only operators' calls carry a login."""
         operator, audited = calling_operator.get() or CallingOperator(), AUDITED[method]
         if not (operator.login or method in _ONLY_OF_OPERATORS):
             return await handler(message)
@@ -126,7 +128,7 @@ class OperatorAudit:
             change = AdminChange(method)
         if change is None:
             return await handler(message)
-        outcome = UNKNOWN
+        outcome = UNKNOWN  # stays if the handler raises, since the change may still have been committed
         try:
             answer = await handler(message)
             outcome = _outcome_of(audited.reply.FromString(answer))

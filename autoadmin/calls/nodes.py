@@ -1,4 +1,9 @@
-"""Lists, drains and removes storage nodes for the command line."""
+"""Lists, drains and removes storage nodes for the command line.
+
+To *drain* a node is to flag it in the catalog, so that auto-admin's planner moves its replicas to other nodes. Once it
+is empty, it can be removed. The checks use the planner's `Situation`: the catalog together with the nodes' reports. A
+partition's `leaving` replicas are being replaced already, and its `dropping` ones wait for their node to delete them.
+"""
 
 from __future__ import annotations
 
@@ -30,7 +35,7 @@ class Nodes:
         self._cluster_id = cluster_id
 
     async def answer(self, message: bytes) -> bytes:
-        """Admin/Nodes. Raises NotLeader and LeadershipLost."""
+        """Make the request's `change`, or list all nodes if it has none. Raises NotLeader and LeadershipLost."""
         request = admin_pb2.NodeRequest.FromString(message)
         try:
             self._check(request)
@@ -46,6 +51,8 @@ class Nodes:
             raise NodeRequestRefused("Auto-admin lost its catalog and is about to take over the storage nodes' copy.")
 
     async def _changed(self, request: admin_pb2.NodeRequest) -> admin_pb2.NodeReply:
+        """Remove a node, or start or cancel its drain, and reply with its new state."""
+        # `make` runs while no other change can, so its checks hold. It passes its findings out in these lists.
         notes: list[str] = []
         places: list[NodePlace] = []
 
@@ -110,26 +117,29 @@ def find(topology: Topology, name: str) -> NodePlace:
 
 
 def check_drain(situation: Situation, node: NodePlace) -> list[str]:
-    """The note for a drain that the situation already includes. Raises NodeRequestRefused if it is impossible."""
-    homeless = elsewhere = 0
+    """Check that other nodes can take the node's replicas, and return any warnings. Raises NodeRequestRefused.
+
+    `situation` must already show the node as draining.
+    """
+    unplaceable = sharing_zone = 0
     for partition in situation.in_use:
         place = partition.replica_on(node.id)
         if place is None or place.replica in partition.leaving:
             continue
-        able = choose(situation, partition, (place.replica,), Counter())
-        staying = {other.zone for other in partition.wanted_voters if other is not place}
-        homeless += not able
-        elsewhere += bool(able) and situation.topology.nodes[able[0]].zone in staying
-    if homeless:
+        candidates = choose(situation, partition, (place.replica,), Counter())  # node ids, best first
+        other_zones = {other.zone for other in partition.wanted_voters if other is not place}
+        unplaceable += not candidates
+        sharing_zone += bool(candidates) and situation.topology.nodes[candidates[0]].zone in other_zones
+    if unplaceable:
         raise NodeRequestRefused(
-            f"Node {node.name} cannot be drained: no other live node may take {homeless} of its replicas, "
+            f"Node {node.name} cannot be drained: no other live node may take {unplaceable} of its replicas, "
             "as no node holds two of one partition."
         )
-    if not elsewhere:
+    if not sharing_zone:
         return []
     return [
         f"Zone {node.zone} has no other node: "
-        f"until it has one, {elsewhere} partitions will have two replicas in one zone."
+        f"until it has one, {sharing_zone} partitions will have two replicas in one zone."
     ]
 
 

@@ -1,4 +1,8 @@
-"""Serves the calls that answer with one catalog record."""
+"""Serves the calls that answer with one catalog record.
+
+A record is a versioned value in auto-admin's catalog under a key KIND/ID, such as a job or a backup. Clients change it
+by compare-and-set. The reply has the current record even after an error, so that they can retry a conflict.
+"""
 
 from __future__ import annotations
 
@@ -14,18 +18,19 @@ from trizone.dynamo.errors import ApiError
 
 
 class RecordCalls:
-    """The calls raise NotLeader and LeadershipLost, as `Control.change` does."""
+    """The handlers, which run on the leader. They raise NotLeader and LeadershipLost, as `Control.change` does."""
 
     def __init__(self, control: Control, adoption: Adoption) -> None:
         self._control = control
         self._adoption = adoption
 
     async def change(self, message: bytes) -> bytes:
-        """Admin/ChangeRecord."""
+        """Serve Admin/ChangeRecord: store the record if its version matches, or only read it unless `write` is set."""
         request = admin_pb2.RecordRequest.FromString(message)
         record = record_from_wire(request.record)
 
         async def swap() -> None:
+            # `grow` commits within the catalog's size limit. For a read, it only confirms that this member still leads.
             await self._control.grow(lambda catalog: with_swapped_record(catalog, record) if request.write else None)
 
         return await self.answer(request.cluster_id, record.key, swap)
@@ -34,6 +39,7 @@ class RecordCalls:
         """Run `work`, and reply with the record at `key` and any error."""
         reply = admin_pb2.RecordReply()
         try:
+            # This refuses callers of another cluster, and all calls while a lost catalog is being recovered.
             with self._adoption.checked_call(cluster_id, f"the catalog record {key} could not be changed"):
                 await work()
         except ApiError as error:

@@ -1,4 +1,8 @@
-"""Reads and writes the rows of stacks and mappings for cluster backups, since operators cannot call storage nodes."""
+"""Reads and writes the rows of stacks and mappings for cluster backups, since operators cannot call storage nodes.
+
+CloudFormation stacks and Lambda event source mappings are stored in the internal tables "stacks" and "triggers". To
+back them up or restore them, the command line wraps a storage request in Admin/Rows, and auto-admin forwards it.
+"""
 
 from __future__ import annotations
 
@@ -27,9 +31,10 @@ class RowRelay:
         self._control, self._adoption, self._transport, self._clock = control, adoption, transport, clock
 
     async def answer(self, message: bytes) -> bytes:
-        """Admin/Rows."""
+        """Serve Admin/Rows: forward the wrapped request to the partition of its `key`, and wrap the reply or error."""
         request = admin_pb2.RowsRequest.FromString(message)
         try:
+            # This refuses callers of another cluster, and all calls while a lost catalog is being recovered.
             with self._adoption.checked_call(request.cluster_id, "a request for internal rows failed"):
                 reply = await self._relay(storage_pb2.Request.FromString(request.request), request.key)
         except ApiError as error:

@@ -1,4 +1,15 @@
-"""Creates, updates and deletes tables for routers."""
+"""Creates, updates and deletes tables for routers, on auto-admin's leader.
+
+Each call first does its slow work, such as fetching encryption keys. It then hands `Control` a function `make`, which
+computes the change from the newest catalog while no other change runs. `adoption` refuses calls while a lost catalog is
+being recovered from the storage nodes.
+
+- An *internal* table is one of the cluster's own, such as the *ledger*, which records the outcomes of transactions.
+- A *lazy* partition, used only in a single-process cluster, starts with one replica instead of three.
+- A deleted table can leave *remains*, its partitions, while its streams are readable; *left targets*, its auto scaling
+  settings; a *system backup*, if it had point-in-time recovery; and a *tombstone* that informs its other regions.
+- `inherits_key` marks a definition that comes from a backup or another region, and not from a client.
+"""
 
 from __future__ import annotations
 
@@ -74,7 +85,8 @@ class Tables:
         self._keys = keys
         self._archive = archive
         self._clock = clock
-        self._remains_stay_until = float("-inf")  # the boot time until which some may be younger than their date
+        # No remains expire before this boot time, because some were dated by an unreliable clock.
+        self._remains_stay_until = float("-inf")
         self._control = control
         self._adoption = adoption
         self._settings = settings
@@ -130,13 +142,14 @@ class Tables:
             if _is_made(catalog.topology, wanted):
                 return None
             check_new_table(catalog.topology, wanted)
-            check_new_table(on_arrival, wanted)  # if the name has become free since, the table has got no keys
+            # If the name was taken on arrival, no keys were fetched above. So fail even if it has become free since.
+            check_new_table(on_arrival, wanted)
             self._keys.check_nodes(wanted)
             placements, *of_indexes = self._place(catalog, wanted, wanted.derived_indexes, with_table=True)
             count = len(placements) + sum(map(len, of_indexes))
             is_lazy = self.creates_lazy_partitions and may_be_lazy(catalog.topology, wanted, count)
             change = with_new_table(catalog, wanted, placements, of_indexes, is_lazy=is_lazy)
-            has_record = request.HasField("record")
+            has_record = request.HasField("record")  # to store atomically, such as the job that fills the table
             return with_swapped_record(catalog, record_from_wire(request.record), change) if has_record else change
 
         topology = await self._grow(make)
@@ -151,6 +164,7 @@ class Tables:
         return self._reply(record, self._control.topology)
 
     async def _grow(self, make: Make) -> Topology:
+        """Commit a change that may add partitions, retrying briefly while too few zones have reported."""
         until = asyncio.get_running_loop().time() + REPORTS_SECONDS
         while True:
             self._adoption.check()  # the first reports may have come during a wait, also for the key service
@@ -170,13 +184,14 @@ class Tables:
         live, short = self._control.live(), self._control.view.short_of_space()
         nodes = nodes_with_room(catalog.topology, live, short, internal=bool(table.internal))
         view, impaired = self._control.view, self._control.view.impaired()
+        # Avoid nodes with hung disks, other impairments or nearly full disks, wherever their zone has another node.
         for spared in (frozenset(view.hung(self._control.now())), impaired, Disks(view).filling()):  # the worst first
             nodes = sparing(catalog.topology, nodes, spared)
         absent = absent_nodes(catalog.topology, self._control.view, self._control.now(), self._settings.replace_after)
         return place_tables(catalog.topology, nodes, counts, self._settings.leaders, absent, impaired)
 
     async def _until_active(self, made: Table) -> None:
-        """Wait for a new table, and for the ledger if that is newer still, so that the cluster is whole afterwards."""
+        """Wait for a new table, and for the ledger if that was created after it, to become ACTIVE."""
 
         def decided(topology: Topology) -> bool:
             tables = topology.table(made.id), topology.internal_table(ledger.PURPOSE)
@@ -218,10 +233,11 @@ class Tables:
         return self._reply(topology.tables[changed.id], topology)
 
     async def _delete(self, request: admin_pb2.TableRequest) -> Reply:
-        gone: list[Table] = []
+        gone: list[Table] = []  # `make` puts the one deleted table here
         clock = self._clock
         await until_may_stamp(clock)
         table = self._control.topology.table_named(request.name)
+        # Archive the last writes. `cut` is the moment of the system backup, or None if the table gets none.
         cut = None if table is None else await self._archive.last_cut(table)
 
         def make(catalog: Catalog) -> CatalogChange:
@@ -235,13 +251,13 @@ class Tables:
                 if not knows_time(clock):
                     self._remains_stay_until = clock.boottime() + self._settings.stream_retention
             change = with_left_targets(catalog, change, request.name, None, self._settings.region)
-            if cut is None or cut.source.table != gone[0].id:
+            if cut is None or cut.source.table != gone[0].id:  # the name may have passed to another table meanwhile
                 return change
             return with_system_backup(catalog, change, gone[0], cut, clock.wall() if knows_time(clock) else None)
 
         topology = await self._control.change(make)
         _log.info("table %s is deleted", request.name)
-        if not gone[0].key_refusal:
+        if not gone[0].key_refusal:  # without a usable encryption key, the backup cannot finish now
             await self._archive.await_system_backup(gone[0].id)
         last = msgspec.structs.replace(gone[0], status="DELETING")
         return self._reply(CatalogTable(last, topology.version), topology)

@@ -1,4 +1,7 @@
-"""Creates, updates and deletes users for the command line."""
+"""Creates, updates and deletes users for the command line.
+
+Users, with their access keys and policies, are part of the catalog that auto-admin's leader maintains.
+"""
 
 from __future__ import annotations
 
@@ -25,20 +28,22 @@ class Users:
         self._adoption = adoption
 
     async def put(self, message: bytes) -> bytes:
-        """Admin/PutUser."""
+        """Serve Admin/PutUser: replace a user whose record is still at `user_version`, or create one if that is 0."""
         request = admin_pb2.UserRequest.FromString(message)
         return await self._answer(
             request, lambda catalog: with_user(catalog, decode_user(request.definition), request.user_version)
         )
 
     async def delete(self, message: bytes) -> bytes:
-        """Admin/DeleteUser."""
+        """Serve Admin/DeleteUser. After a success, the reply is empty."""
         request = admin_pb2.UserRequest.FromString(message)
         return await self._answer(request, lambda catalog: without_user(catalog, request.name))
 
     async def _answer(self, request: admin_pb2.UserRequest, make: Callable[[Catalog], CatalogChange]) -> bytes:
+        """Commit the change that `make` computes, within the catalog's size limit (`grow`), and encode the reply."""
         failure = f"the catalog could not be changed for user {request.name}"
         try:
+            # This refuses callers of another cluster, and all calls while a lost catalog is being recovered.
             with self._adoption.checked_call(request.cluster_id, failure):
                 topology = await self._control.grow(make)
         except ApiError as error:

@@ -1,4 +1,13 @@
-"""The steps of a plan. Each is safe to repeat, and void once the catalog has moved since it was planned."""
+"""Defines the actions that auto-admin's planner returns. autoadmin/plans/performing.py turns them into catalog changes.
+
+An action's `planned_on` is the (epoch, version) of the catalog that it was computed from. It is void once the catalog
+has changed, so it is safe to repeat. Tables, partitions, replicas and nodes are given by their ids.
+
+A partition's *record* in the catalog has its wanted replicas, while its Raft log decides the actual *membership*, which
+has a version. A replica is removed in three stages: it is marked as *leaving*; once it is no member, it gets a *drop
+order*, which tells its node to delete it; and once that is done, it is forgotten. A `log_only` replica votes and keeps
+the log, but stores no items.
+"""
 
 from __future__ import annotations
 
@@ -39,7 +48,7 @@ class AddReplica:
     partition: int
     node: int
     leaving: tuple[int, ...]
-    change: MembershipChange
+    change: MembershipChange  # the reason, such as a lost or draining node
     log_only: bool = False
 
 

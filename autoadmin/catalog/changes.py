@@ -1,4 +1,16 @@
-"""Auto-admin's catalog and the functions that compute its changes. Other modules persist the changes."""
+"""Auto-admin's catalog and the functions that compute its changes. Other modules persist the changes.
+
+The catalog is immutable. The functions `with_...` and `without_...` return the `CatalogChange` that leads to its next
+version, or None if there is nothing to change. Each changed record carries that version.
+
+- A *derived* index is a global secondary or vector index. Its rows are in a nameless table with the id `index.table`.
+- A *drop order* tells a storage node to delete a replica. It is an entry in a partition's `dropping` or, for all
+  replicas at once, the state DROPPED. It stays in the catalog until the node has carried it out.
+- A *sealed* partition has split, and keeps only its past changes.
+- A *lazy* partition, used only in a single-process cluster, starts with its leader as the only replica.
+- A *tombstone* is a deleted global table's definition, kept until its other regions know of the deletion.
+- A table's `schema_version` rises only with changes that storage nodes need for writing items (`Scope.SCHEMA`).
+"""
 
 from __future__ import annotations
 
@@ -82,7 +94,7 @@ def first_change(cluster_id: str, level: int = SUPPORTED_LEVEL) -> CatalogChange
 
 
 def adopted(copy: Topology) -> CatalogChange:
-    """The whole catalog as a storage node holds it, in a new epoch: auto-admin has lost its own."""
+    """Return the change that replaces a lost catalog by a storage node's `copy`, in a new epoch."""
     version = copy.version + 1
     partitions = copy.partitions.values()
     replicas = [place.replica for partition in partitions for place in partition.replicas]
@@ -122,7 +134,7 @@ def with_node(catalog: Catalog, node: NodePlace) -> CatalogChange | None:
 
 
 def check_new_table(topology: Topology, table: Table) -> None:
-    """Whether a table may be created under this name. Raises ApiError."""
+    """Raise ApiError if the table's name is taken, or the cluster has too many tables."""
     if (existing := topology.table_named(table.name)) is not None:
         if existing.loading == RESTORE:
             raise resource_in_use(f"Table is being used: {table.name}")
@@ -136,6 +148,7 @@ def check_new_table(topology: Topology, table: Table) -> None:
 
 
 def _named(record: CatalogTable) -> list[tuple[bool, int]]:
+    """Return (has a name, 1), which `totals` sums by key. Only users' live tables have names."""
     return [(bool(record.table.name), 1)]
 
 
@@ -187,7 +200,7 @@ class NewTables:
         self._tables.append(CatalogTable(_activated(table) if self._is_lazy else table, self.version))
         counters = self._counters
         for number, placement in enumerate(placements):
-            first = counters.replica + 3 * number
+            first = counters.replica + 3 * number  # a lazy partition also reserves ids for its later followers
             assert len(placement.nodes) == 3
             replicas = tuple(
                 ReplicaPlace(first + n, node.id, node.zone)
@@ -260,7 +273,7 @@ def with_active_tables(catalog: Catalog, tables: Collection[int]) -> CatalogChan
 
 
 def _activated(table: Table) -> Table:
-    """Indexes created with the table become active with it. Indexes added later are backfilled first."""
+    """Return the table as ACTIVE. Indexes created with it become ACTIVE too; those added later start to backfill."""
     filling = table.status == "UPDATING"
     indexes = tuple(
         index
@@ -295,7 +308,11 @@ def added_indexes(topology: Topology, name: str, wanted: Table) -> tuple[Index, 
 
 
 def _counterpart(table: Table, wanted: Table, index: Index) -> Index | None:
-    """A new index replaces one of its name and another layout: another region has deleted it and made it again."""
+    """Return the existing index of `table` that `index` of `wanted` stands for, or None if `index` is new.
+
+    They match by name. If `index` has no table id yet, the layouts must match too: otherwise another region has deleted
+    the index and created a different one under its name.
+    """
     old = next((each for each in table.derived_indexes if each.name == index.name), None)
     return old if old and (index.table or table.layout_of(old) == wanted.layout_of(index)) else None
 
@@ -378,7 +395,7 @@ def drop_orders(topology: Topology, tables: Collection[int], version: int) -> tu
 
 
 def lazy_ids(topology: Topology, tables: Collection[int]) -> tuple[int, ...]:
-    """The lazy partitions of these tables. They leave the catalog with their table, since their node is never away."""
+    """The lazy partitions of these tables. They need no drop orders, since their node cannot miss the removal."""
     return tuple(each.id for table in tables for each in topology.partitions_of(table) if each.is_lazy())
 
 
@@ -438,7 +455,7 @@ def without_replicas(catalog: Catalog, replicas: Collection[int]) -> CatalogChan
     Only orders are touched, whatever a node claims to have dropped.
     """
     version = catalog.topology.version + 1
-    shorter, done = [], []
+    shorter, done = [], []  # the records that lose some orders, and the ids of the partitions that are gone
     for partition in where(catalog.topology.partitions, Partition.has_drop_orders):
         left, orders = partition.replicas, partition.dropping
         if partition.state is PartitionState.DROPPED:

@@ -1,4 +1,8 @@
-"""Changes the keys of tables, and their state, in the catalog. The tables of global indexes follow their base table."""
+"""Computes the catalog change that stores tables' encryption keys, and whether the key service refuses them.
+
+The keys are fetched before the change is computed (autoadmin/table_keys.py), so a table may have changed meanwhile.
+Each global or vector index is stored in a table of its own, which gets the same values as its base table.
+"""
 
 from __future__ import annotations
 
@@ -12,13 +16,13 @@ from trizone.cluster.catalog.topology import CatalogTable
 from trizone.dynamo.table import KeyRefusal, Table, TableKeys
 
 KeyChange = tuple[Table, TableKeys | None, KeyRefusal | None]
-"""A table as it was when its new keys and their state were found out, and those."""
+"""(The table as it was before the key service was asked, its new keys, the service's refusal or None.)"""
 
 
 def with_keys(
     catalog: Catalog, changes: Iterable[KeyChange], base: CatalogChange | None = None
 ) -> CatalogChange | None:
-    """Add `changes` to the change `base`. A table whose keys have changed meanwhile is left out."""
+    """Return `base`, or a new change, extended by `changes`. A table whose keys have changed meanwhile is left out."""
     topology, change = catalog.topology, base or next_change(catalog)
     records = {record.table.id: record for record in change.update.tables}
 
@@ -30,6 +34,7 @@ def with_keys(
         if table is None or table.encryption != before.encryption:
             continue
         for each in filter(None, (table, *(newest(index.table) for index in table.derived_indexes))):
+            # Storage nodes need the keys to write items, so new keys raise the schema version. A refusal does not.
             version = each.schema_version + (keys != each.encryption)
             changed = msgspec.structs.replace(each, encryption=keys, key_refusal=refusal, schema_version=version)
             records[each.id] = CatalogTable(changed, change.update.version)

@@ -1,5 +1,9 @@
 """Decides which partitions of a single-process cluster are lazy, adds their followers, and clears them. Pure.
 
+A *lazy* partition has only its leader, which opens at the first request. That makes the short-lived tables of tests
+cheap. It gets its two followers once they matter, as when a fault is injected or it grows. A cluster with only lazy
+partitions can be reset by *clearing* its tables in one catalog change, instead of starting a new cluster.
+
 See docs/developing/decisions/0034-lazy-partitions.md.
 """
 
@@ -19,15 +23,16 @@ from trizone.cluster.ledger import PURPOSE as LEDGER
 from trizone.dynamo.table import Table
 
 LAZY_PARTITIONS_MAX: Final = 256
-"""The first status waits until all of them have their followers, and its command allows 15 s."""
+"""The most lazy partitions in a cluster. `trizone status` waits until all have followers, and allows only 15 s."""
 BATCH_SIZE: Final = 24
-"""With hundreds of membership changes at once, heartbeats are late and the leaders step down."""
+"""How many partitions get followers in one change. With hundreds, heartbeats are late and the leaders step down."""
 
 
 def may_be_lazy(topology: Topology, table: Table, partition_count: int) -> bool:
     """Return whether a new table and its indexes may begin with this many lazy partitions.
 
-    Throttling needs indexes that keep up, keys take time to fetch, and a restore or import fills its table at once.
+    These tables may not: a throttled one, because lazy partitions update indexes late; an encrypted one, because its
+    keys take time to fetch; and one that a restore or import is `loading`, because it fills up at once.
     """
     has_room = len(where(topology.partitions, Partition.is_lazy)) + partition_count <= LAZY_PARTITIONS_MAX
     is_plain = table.encryption is None and not table.loading and not policy_of(topology).applies_to(table)
@@ -40,6 +45,7 @@ def with_followers(catalog: Catalog, partitions: Iterable[Partition]) -> Catalog
     records = []
     for partition in islice(filter(Partition.is_lazy, partitions), BATCH_SIZE):
         (leader,) = partition.replicas
+        # Creation reserved three consecutive replica ids, in order of zone. Count back from the leader's to the first.
         first = leader.replica - [node.id for node in nodes].index(leader.node)
         replicas = tuple(ReplicaPlace(first + number, node.id, node.zone) for number, node in enumerate(nodes))
         records.append(replace(partition, replicas=replicas, version=catalog.topology.version + 1))
@@ -53,7 +59,10 @@ def without_any_table(catalog: Catalog) -> CatalogChange | None:
 
 
 def is_clearable(topology: Topology) -> bool:
-    """Return whether the cluster would be as new without its tables, and all of their partitions are lazy."""
+    """Return whether the cluster would be as new without its tables, and all of their partitions are lazy.
+
+    Of its own state, it may have only the table of transactions (`LEDGER`) and the statistics of splits (`SUMMARIES`).
+    """
     tables = [record.table for record in topology.tables.values()]
     return (
         all(map(Partition.is_lazy, topology.partitions.values()))

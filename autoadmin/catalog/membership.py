@@ -1,4 +1,13 @@
-"""Computes the catalog changes that add and remove replicas and nodes. Other modules persist them."""
+"""Computes the catalog changes that add and remove replicas and nodes. Other modules persist them.
+
+The planner decides on the steps (actions.py), and this module applies them to the partitions' records. In a record,
+`replicas` should exist, `leaving` has the ids of those that are being replaced, and `change` is the reason. Once a
+leaving replica is out of the Raft group, it is *released*: it moves to `dropping` as a *drop order*, which tells its
+node to delete it. In a DROPPED partition, all `replicas` count as drop orders.
+
+`membership_version` is that of the Raft group's configuration. A replica ignores a drop order with an older version
+than it knows.
+"""
 
 from __future__ import annotations
 
@@ -96,6 +105,7 @@ def _released(partition: Partition, replicas: Collection[int], membership_versio
 def _adopted(
     topology: Topology, partition: Partition, voters: Iterable[tuple[int, int, bool]], membership_version: int
 ) -> Partition:
+    """Return the record with exactly the reported `voters`, each (replica, node, log only). Others get drop orders."""
     known = {place.replica: place for place in partition.replicas}
     places = []
     for replica, node, log_only in voters:
@@ -103,7 +113,8 @@ def _adopted(
         zone = known[replica].zone if replica in known else "" if place is None else place.zone
         places.append(ReplicaPlace(replica, node, zone, log_only))
     staying = {place.replica for place in places}
-    # A released replica that became a voter is a member again. Its drop order would block all others.
+    # A released replica that became a voter is a member again. Cancel its drop order: while a member has one, the
+    # planner does not update the versions of the partition's other orders.
     orders = tuple(order for order in partition.dropping if order.replica not in staying)
     gone = tuple(
         DropOrder(place.replica, place.node, membership_version)
@@ -139,7 +150,7 @@ def without_nodes(catalog: Catalog, nodes: Collection[int]) -> CatalogChange | N
     gone = [topology.nodes[node] for node in nodes if node in topology.nodes]
     if not gone:
         return None
-    shorter, done = [], []
+    shorter, done = [], []  # the records that lose some orders, and the ids of the partitions that are gone
     for partition in where(topology.partitions, Partition.has_drop_orders):
         after = _without_nodes(partition, {node.id for node in gone})
         if after.state is PartitionState.DROPPED and not after.replicas:

@@ -1,4 +1,9 @@
-"""Computes changes of the catalog records that are stored by kind. Pure."""
+"""Computes changes of the catalog records that are stored by kind. Pure.
+
+Besides tables and nodes, the catalog has generic records, such as jobs, backups and event source mappings. Each has a
+key KIND/ID, a version, and a *body* that its `RecordKind` encodes. An empty body stands for no record, so writing one
+deletes the record. Auto-admin's own tasks use `with_records`, and clients' requests `with_swapped_record`.
+"""
 
 from __future__ import annotations
 
@@ -18,7 +23,7 @@ from trizone.dynamo.errors import limit_exceeded, not_upgraded, validation
 KEY_BYTES_MAX = 500
 """LMDB's keys have at most 511 bytes."""
 RUNNING_JOBS_MAX = 1_000
-"""Of each kind."""
+"""The most jobs of one kind that may run at a time."""
 
 
 def with_records(
@@ -26,7 +31,7 @@ def with_records(
 ) -> CatalogChange | None:
     """Store values by id, atomically with the change `base`. None deletes. Returns `base` if all are stored already.
 
-    Raises ApiError below the feature level of records.
+    Raises ApiError if the cluster is not yet upgraded to a version with records.
     """
     return _with_bodies(catalog, {kind.key(name): kind.encode(value) for name, value in values.items()}, base)
 
@@ -42,7 +47,7 @@ def with_swapped_record(
     if record.version != (known.version if known else 0):
         raise Conflict(f"The record {record.key} has changed")
     if record.body and record.key.startswith(JOBS.key("")):
-        job = JOBS.value(record)
+        job = JOBS.value(record)  # decoded for an update too, so that a malformed body is never stored
         if known is None:
             _check_job_count(catalog, job)
     if record.body and record.key.startswith(MAPPINGS.key("")):
@@ -57,7 +62,11 @@ def _check_job_count(catalog: Catalog, new: Job) -> None:
 
 
 def _deleted_backups(topology: Topology, removed: list[str]) -> dict[str, bytes]:
-    """The archive deletes a backup only on this record, so it is part of every change that removes one."""
+    """Return a `DELETED_BACKUPS` record, by key, for each of this cluster's own backups among the `removed` keys.
+
+    The archive deletes a backup's objects only when it sees such a record, so every removal must add one. `root` is the
+    cluster's folder in the archive, or None if it has none.
+    """
     root, records = ROOTS.get(topology.records, OWN), {}
     for key in removed if root and topology.enabled(Feature.ARCHIVE_HISTORIES) else ():
         kind, _, backup_id = key.partition("/")
@@ -68,6 +77,7 @@ def _deleted_backups(topology: Topology, removed: list[str]) -> dict[str, bytes]
 
 
 def _with_bodies(catalog: Catalog, bodies: Mapping[str, bytes], base: CatalogChange | None) -> CatalogChange | None:
+    """Return `base`, or a new change, extended by those of the `bodies` that differ from the stored ones."""
     topology = catalog.topology
     changed = {
         key: body

@@ -2,6 +2,9 @@
 
 These remains are a nameless table with disabled streams and no other features. They still hold the items, so they give
 way when a disk or a rebuild needs the space.
+
+`short` has the ids of the nodes that need space. `may_expire` is False while the clock is unreliable; the time is then
+taken as 0, so that nothing counts as old. `drop_orders` tells the nodes to delete the partitions of tables.
 """
 
 from __future__ import annotations
@@ -28,15 +31,20 @@ def with_remains(
     *,
     may_expire: bool = True,
 ) -> CatalogChange:
-    """The `deletion` of a `table` with streams, changed to keep them. `short`: the nodes that need their space."""
+    """Rewrite the `deletion` of a `table` with streams so that it leaves remains. The tables of its indexes still go.
+
+    A table that a restore or import is still `loading` leaves none.
+    """
     topology, update = catalog.topology, deletion.update
     if table.loading or not settings.deleted_tables_kept or not topology.enabled(Feature.DELETED_TABLES):
         return deletion
     remains = _remains_of(table, now)
     if _is_due(topology, remains, _horizon(now if may_expire else 0.0, settings), short):
         return deletion
+    # `topology.remains` is newest first. Evict the oldest, so that the new one fits within the limit.
     oldest = [each.id for each in topology.remains[settings.deleted_tables_kept - 1 :]]
     removed = (*(each for each in update.removed_tables if each != table.id), *oldest)
+    # Cancel the table's pending splits.
     unsplit = (
         replace(each, split=None, version=update.version) for each in topology.partitions_of(table.id) if each.split
     )
@@ -58,17 +66,22 @@ def without_due_remains(
 
 
 def _horizon(now: float, settings: AutoAdminSettings) -> float:
+    """Return the cutoff time: a stream that was disabled by then has expired."""
     return now - min(settings.stream_retention, DISABLED_STREAM_SECONDS)
 
 
 def _is_due(topology: Topology, remains: Table, horizon: float, short: AbstractSet[int]) -> bool:
+    """Return whether the remains must go: a node needs their space, or their newest stream has expired."""
     partitions = (*topology.partitions_of(remains.id), *topology.sealed_partitions_of(remains.id)) if short else ()
     is_in_the_way = any(place.node in short for partition in partitions for place in partition.replicas)
     return is_in_the_way or remains.streams[-1].disabled <= horizon
 
 
 def _remains_of(table: Table, now: float) -> Table:
-    """What the stored rows and the streams' authorization need. The new schema ends the streams and refuses writes."""
+    """Return the table with only the fields needed to read its rows and to authorize access to its streams.
+
+    With the new schema version, storage nodes end the streams and refuse writes.
+    """
     return Table(
         id=table.id,
         name="",

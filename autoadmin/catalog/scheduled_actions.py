@@ -1,6 +1,10 @@
 """Runs the scheduled actions of auto scaling that are due.
 
-Every region runs those of all targets of a global table, so that their copies stay equal without an exchange.
+A *target* has the minimum and maximum capacity of one *dimension*, the read or write units of a table or index. Its
+*actions* set those bounds on a schedule. An action's `due` is the time of its next run, or 0 for never, and `ran` is
+when `due` was last advanced. In each periodic turn, autoadmin/scaling.py calls `due_targets` and `with_due_actions`.
+
+Every region runs the actions of all targets of a global table, so that their copies stay equal without an exchange.
 """
 
 from __future__ import annotations
@@ -19,11 +23,15 @@ from trizone.dynamo.table import ScalableTarget, ScalingDimension, ScheduledActi
 TURN_ACTIONS: Final = 200
 """A turn of auto-admin takes no more targets once it has this many due actions, so that the leader keeps its lease."""
 CLOCK_CORRECTION_S: Final = 3 * 3600
-"""A clock that steps back further was wrong, and so is the next run. A smaller step repeats nothing."""
+"""If `ran` is further in the future than this, the clock was wrong then, and the next run is computed anew.
+
+After a smaller step back, `due` stays, so that no run is repeated.
+"""
 
 
 def due_targets(tables: Iterable[Table], now: float) -> set[tuple[int, ScalingDimension]]:
     """The table ids and targets for this turn: those that have waited longest."""
+    # For each target with due actions: (the earliest due time, their number, the target's key).
     waiting = [
         (min(due), len(due), (table.id, target.dimension))
         for table in tables
@@ -57,13 +65,18 @@ def _is_due(action: ScheduledAction, now: float) -> bool:
 
 
 def _run(target: ScalableTarget, now: float) -> tuple[ScalableTarget, list[ScheduledRun]]:
-    """An action that has missed several runs makes up only the last."""
+    """Run the target's due actions in order of time, and return the new target and a record of each run.
+
+    An action that has missed several runs makes up only the last. While the schedule is suspended, actions advance
+    without running.
+    """
     actions, due = {action.name: action for action in target.actions}, []
     for action in (each for each in target.actions if _is_due(each, now)):
         failure = ""
         try:
+            # The times of the run to make now and of the next; 0 for none. A clock correction only reschedules.
             last, following = last_and_next_run(action, now) if 0 < action.due <= now else (0, first_run(action, now))
-        except ApiError as error:
+        except ApiError as error:  # the schedule cannot be evaluated here: record a failed run, and plan no more
             last, following, failure = now, 0, f"{error.message} on auto-admin, and put the action again"
         actions[action.name] = replace(action, due=following, ran=now)
         if last:

@@ -48,6 +48,7 @@ def _total(topology: Topology) -> int:
 
 
 def _sizes(record: CatalogTable | CatalogUser) -> list[tuple[str, int]]:
+    """Return the size as the (key, amount) pair that `totals` sums. It caches the sum, to spare encoding all tables."""
     return [("bytes", _size(record))]
 
 

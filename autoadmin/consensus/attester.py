@@ -39,6 +39,7 @@ class MemberAttester(Attester):
             evidence = counts.loss(record.replica, record.flushes)
             if evidence:
                 raise damaged(settings.data, evidence)
+        # An id for this start: the number of starts, with random bits because a rolled-back disk repeats that number.
         run = record.incarnation << RUN_BITS | random.below(1 << RUN_BITS)
         super().__init__(record.replica, run, record.flushes, counts, executor)
         self.roll_call.is_waiting = record.incarnation > 1 and not settings.ephemeral
@@ -58,7 +59,9 @@ class MemberAttester(Attester):
         await asyncio.sleep(self._settings.roll_call_seconds)
         replica = core()
         if replica is not None and not self.admits(replica):
-            replica.doubt.end()  # or its vote would count only if the absent member agreed
+            # A restarted replica doubts its log, and its vote then counts only in a unanimous election. End that too,
+            # or the member that has not answered would block every election.
+            replica.doubt.end()
         self.roll_call.is_waiting = False
 
     async def _stop_after_loss(self) -> None:

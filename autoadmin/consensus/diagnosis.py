@@ -1,4 +1,8 @@
-"""Explains to the operator why auto-admin has no leader. Pure."""
+"""Explains to the operator why auto-admin has no leader. Pure.
+
+Auto-admin's members form a Raft group. Each describes itself in a `MemberInfo`, whose `group` is empty until it has
+joined one. A member that loses its disk returns with a new `replica` id, so it answers but is no longer a voter.
+"""
 
 from __future__ import annotations
 
@@ -16,6 +20,7 @@ def why_no_leader(own: MemberInfo, others: Mapping[str, MemberInfo | None]) -> s
         return f"no answer from {silent}. {need}: start them, or check `peers` and the network."
     answers = [own, *filter(None, others.values())]
     memberships = [Membership.decode(answer.membership) for answer in answers if answer.membership]
+    # The voters of the newest membership that any member knows.
     voters = max(((each.version, each.voters) for each in memberships if each.voters), default=(0, ()))[1]
     present = sum(answer.replica in voters for answer in answers)
     if any(answer.group for answer in answers) and 2 * present <= len(voters):

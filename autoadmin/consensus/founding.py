@@ -1,8 +1,11 @@
 """How a member with an empty disk finds its group, and how a leader replaces lost members. Pure.
 
+The *members* are auto-admin's processes, and the *group* is their Raft group. gathering.py polls the members, and acts
+on the decisions made here.
+
 A group is founded once, and only if all members are empty. Each draws a random replica id, and the lowest id founds the
 group. A member that loses its disk gets a new replica id, so it cannot break its earlier voting promises. While any
-member still has state, no new group is founded and no storage node's copy is adopted.
+member still has state, no new group is founded and the catalog is not recovered from a storage node's copy.
 """
 
 from __future__ import annotations
@@ -42,9 +45,11 @@ def join(own: int, answers: Sequence[MemberInfo | None], new_group: str) -> Join
     if grouped:
         newest = max(grouped, key=lambda answer: answer.epoch)
         membership = Membership.decode(newest.membership) if newest.membership else UNKNOWN
+        # Version 0 is the founding membership. Any member that it does not name waits for the leader to add it.
         founders = membership if own in membership.voters and membership.version == 0 else UNKNOWN
         return Join(newest.group, founders)
     ids = sorted({own, *(answer.replica for answer in found)})
+    # Found a group only if all have answered, all ids are distinct, and this member has the lowest.
     if len(found) < len(answers) or len(ids) <= len(answers) or own != ids[0]:
         return None
     return Join(new_group, founding(ids))
@@ -62,7 +67,7 @@ def next_change(membership: Membership, present: Collection[int], matched: Colle
     `present`: the replicas at all addresses, including the leader. `matched`: the learners among them that have nearly
     caught up. Called only while every address answers, so an absent replica is permanently lost.
     """
-    if membership.joint:
+    if membership.joint:  # a change of voters is still in progress
         return None
     gone = [learner for learner in membership.learners if learner not in present]
     if gone:

@@ -1,4 +1,13 @@
-"""Group formation for auto-admin: discovery, joining, heartbeats and the replacement of lost members."""
+"""Group formation for auto-admin: discovery, joining, heartbeats and the replacement of lost members.
+
+Auto-admin's processes, its *members*, replicate the catalog in one Raft *group*. The service calls `load` and then
+`start`, and routes the other members' calls to `answer`. founding.py makes the decisions.
+
+`member.core` is the Raft state machine, or None while the member has no group or is reloading. It does no I/O, and
+returns effects for `member.perform`. An *epoch* is Raft's term, a *position* its index, and a *beat* a heartbeat. A
+member's *replica* id is random, and new after the loss of its disk; 0 means unknown. Its *incarnation* counts its
+starts. In the *roll call* (attester.py), members compare counts of their flushes to detect a disk that has lost writes.
+"""
 
 from __future__ import annotations
 
@@ -43,11 +52,11 @@ class Gathering:
     def __init__(self, member: AdminMember, machine: Machine) -> None:
         self._member = member
         self._machine = machine
-        self._beats_seen: dict[int, int] = {}
+        self._beats_seen: dict[int, int] = {}  # by sender: the sequence number of its latest beat
         self._foreign_groups: dict[str, None] = {}
-        self._written = (0, 0.0)
-        self._installers_asked = 0.0
-        self._lateness = Lateness(member.timing)
+        self._written = (0, 0.0)  # the log's flush count, and when the log was last seen idle or advancing
+        self._installers_asked = 0.0  # when the peers that need a snapshot were last probed
+        self._lateness = Lateness(member.timing)  # extends timeouts after a stall of this process
 
     async def load(self) -> None:
         """Load the durable state and establish this member's identity. Raises StateError and TooOldError."""
@@ -66,6 +75,7 @@ class Gathering:
         if stored.member is None and stored.catalog is not None:
             # State from a version without members: its catalog becomes the first position of a new log.
             record = msgspec.structs.replace(record, epoch=1, base_position=1, base_epoch=1, applied=1)
+        # A sole member, or one with such an older catalog, founds a group alone. Any others join it later.
         if not record.group and (not member.peers or stored.catalog is not None):
             record = self._in_group(record, Join(self._new_group(), founding([record.replica])))
         record = msgspec.structs.replace(record, incarnation=record.incarnation + 1)
@@ -172,7 +182,7 @@ class Gathering:
                 else:
                     for peer in member.peers:
                         if now - peer.heard_at >= HELLO_SECONDS:
-                            peer.beat(None)
+                            peer.beat(None)  # only polls its identity
             for beats in list(member.contact.follows.values()):
                 if beats.overdue(now - self._lateness.stalled(now)) and member.core is not None:
                     member.perform(member.core.elections.start_election(now))
@@ -204,7 +214,7 @@ class Gathering:
             if not peer.replica or now - peer.heard_at > PRESENT_SECONDS or peer.group not in ("", member.record.group):
                 return
         present = {member.record.replica, *(peer.replica for peer in member.peers)}
-        if len(present) <= len(member.peers):
+        if len(present) <= len(member.peers):  # two addresses have answered with the same replica id
             return
         matched = [peer for peer in core.membership.learners if (core.match_of(peer) or 0) >= core.commit]
         step = next_change(core.membership, present, matched)
@@ -245,9 +255,9 @@ class Gathering:
         addressed = frame.group and frame.group == group and frame.to_replica == own
         roll_call = member.attester.roll_call
         # Flush counts (the field `stamp`) for another replica at this address say nothing about this one.
-        counts = frame.to_replica in (0, own) and roll_call.hear(frame.from_replica, frame.stamp)
-        counts = counts and frame.supported_level >= required
-        if addressed and counts and member.core is not None and member.attester.admits(member.core):
+        is_trusted = frame.to_replica in (0, own) and roll_call.hear(frame.from_replica, frame.stamp)
+        is_trusted = is_trusted and frame.supported_level >= required  # and the sender's version is new enough
+        if addressed and is_trusted and member.core is not None and member.attester.admits(member.core):
             await self._answer(frame, member.core, content)
         content.stamp = roll_call.flush_counts(frame.from_replica)
         content.MergeFrom(members_pb2.Reply(**vars(self._identity())))
@@ -265,6 +275,7 @@ class Gathering:
                 await self._step(frame, core, reply)
 
     async def _step(self, frame: members_pb2.Frame, core: Replica, reply: members_pb2.Reply) -> None:
+        """Pass a Raft message to the core, and put its answer into `reply`, after the flush if it needs one."""
         member, message = self._member, message_of(frame)
         assert message is not None
         member.attester.has_heard_votes |= is_binding_vote(message)
@@ -289,7 +300,7 @@ class Gathering:
         )
         for _, epoch, position in received.commits:
             member.perform(core.commit_heard(position, epoch))
-        for _, epoch in received.withdrawn:
+        for _, epoch in received.withdrawn:  # the sender no longer leads in that epoch
             member.perform(core.elections.leader_gone(epoch, now))
 
     def _answer_snapshot(self, request: members_pb2.SnapshotRequest, core: Replica, reply: members_pb2.Reply) -> None:

@@ -9,6 +9,9 @@ group.
 
 This shell serves one log with a few changes a second, so it uses one call per message and one transaction per flush. A
 failed write leaves the disk unchanged, and the member reloads from it as after a crash.
+
+In the *roll call* (attester.py), a restarted member asks the others how many flushes they have seen it make, to detect
+a disk that has lost writes. Until they answer or the wait times out, it takes no Raft messages.
 """
 
 from __future__ import annotations
@@ -100,7 +103,7 @@ class AdminMember:
         machine: Machine,
     ) -> None:
         self.cluster_id = settings.cluster_id
-        limit = settings.feature_level_max
+        limit = settings.feature_level_max  # negative: no limit
         self.level_limit = SUPPORTED_LEVEL if limit < 0 else min(limit, SUPPORTED_LEVEL)
         self.clock = clock
         self.transport = transport
@@ -265,7 +268,7 @@ class AdminMember:
             self.log.attester = self.attester
         if effects.save is not None:
             self.log.save(effects.save)
-        if effects.covered is not None:
+        if effects.covered is not None:  # a snapshot replaces the start of the log
             assert self._snapshot is not None, "a log is covered by the snapshot that is being installed"
             self.log.cover(effects.covered, self._snapshot)
         if effects.append:
@@ -284,7 +287,7 @@ class AdminMember:
             self._load(*effects.load)
         if effects.install is not None:
             self.start_work(self._install(effects.install))
-        if self.core is not None and self.core.is_contradicted:
+        if self.core is not None and self.core.is_contradicted:  # the others lack entries that it has committed
             self.tasks.fail(StateError(CONTRADICTED))
         self._announce_commit()
         self._deadline_moved.set()
@@ -391,7 +394,7 @@ class AdminMember:
     def know(self, replica: int) -> FollowerBeats:
         """Return the state for following this replica's heartbeats. First contact creates that of both directions."""
         if replica not in self.contact.follows:
-            leads = LeaderBeats(self.record.incarnation << 32)
+            leads = LeaderBeats(self.record.incarnation << 32)  # so that sequence numbers rise across restarts
             self.contact.know(replica, leads, FollowerBeats(self.timing, self._core_random))
         return self.contact.follows[replica]
 

@@ -2,6 +2,11 @@
 
 Each message is a separate call, and each reply names the replica that sent it. A member that returns with an empty disk
 has a new replica id. It is therefore detected immediately and receives nothing meant for the old one.
+
+The *members* are auto-admin's processes, which form a Raft group; member.py has a `Peer` for each of the others. The
+*core* is its Raft state machine, an *epoch* is a term, and a *beat* a heartbeat. Answered beats give the leader its
+lease. The code for beats is shared with storage nodes, where one beat covers all partitions that are *enrolled* in it.
+Here there is only one, `PARTITION`.
 """
 
 from __future__ import annotations
@@ -72,12 +77,16 @@ class PeerHost(Protocol):
 
 
 class MemberContact:
-    """The core's `Contact`, with heartbeats per replica. Lease promises survive when an address is reused."""
+    """Implements the core's `Contact`, which tells it when leaders and followers were last heard.
+
+    `leads` has the state of the beats sent to each peer, and `follows` that of the beats received. Both are by replica
+    id, so a lease that was promised to a replica still counts after another has taken its address.
+    """
 
     def __init__(self) -> None:
         self.leads: dict[int, LeaderBeats] = {}
         self.follows: dict[int, FollowerBeats] = {}
-        self._led: int | None = None
+        self._led: int | None = None  # the epoch in which this member leads, if it does
         self._voters: set[int] = set()
 
     def know(self, replica: int, leads: LeaderBeats, follows: FollowerBeats) -> None:
@@ -109,7 +118,7 @@ class MemberContact:
             self.follows[leader].followed(PARTITION, now)
 
     def members_changed(self, membership: Membership, epoch: int) -> None:
-        """Heartbeats go to all peers, but replies from before a peer became a voter must not count for the lease."""
+        """Enrol each new voter afresh, since its replies from before it could vote must not count for the lease."""
         voters = set(membership.replicas())
         for replica, beats in self.leads.items():
             if epoch and replica in voters - self._voters:
@@ -144,6 +153,8 @@ class Peer:
 
     async def call(self, frame: members_pb2.Frame, timeout: float) -> members_pb2.Reply | None:  # noqa: ASYNC109
         """The reply, or None if there is none from the intended replica."""
+        # Each `stamp` carries counts of flushes, by which members detect a disk that has lost writes (attester.py).
+        # `hear` rejects the reply if either side's has.
         roll_call = self._host.attester.roll_call
         frame.stamp = roll_call.flush_counts(frame.to_replica)
         try:
@@ -153,7 +164,7 @@ class Peer:
             return None
         if not reply.replica:
             return None  # of another cluster
-        check_level(reply.required_level)
+        check_level(reply.required_level)  # raises if this process is too old for the cluster
         if not roll_call.hear(reply.replica, reply.stamp):
             return None
         self.replica, self.group, self.epoch = reply.replica, reply.group, reply.epoch
@@ -200,7 +211,7 @@ class Peer:
         reply = await self.call(frame, BEAT_SECONDS)
         if reply is not None and reply.HasField("beat"):
             answer = BeatReply(reply.beat.sequence, reply.beat.unfollowed)
-            if beats.answered(answer, self._host.clock.boottime()):
+            if beats.answered(answer, self._host.clock.boottime()):  # true if the peer does not follow this leader
                 self._host.not_followed(self.replica)
 
     # --- entries ---
@@ -225,7 +236,7 @@ class Peer:
         if answer is not None:
             self._host.take(answer)
         elif (core := self._host.core) is not None:
-            core.sending.lane_broken(append.to)
+            core.sending.lane_broken(append.to)  # the batch may be lost, so the core must probe the peer again
         return answer is not None
 
     def _has_more(self) -> bool:

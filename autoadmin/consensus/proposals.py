@@ -1,4 +1,8 @@
-"""The catalog changes that this member has proposed and not applied yet."""
+"""The catalog changes that this member has proposed and not applied yet.
+
+Auto-admin's leader (member.py) appends each change to its Raft log, and the caller waits on a future from here. A
+committed change can still have no effect, if it was computed from an outdated catalog.
+"""
 
 from __future__ import annotations
 
@@ -17,12 +21,12 @@ class PendingChanges:
         return done
 
     def resolve(self, position: int, *, effective: bool) -> None:
-        """The entry at `position` was applied."""
+        """Tell the waiting caller, if any, that the entry at `position` was applied, and whether it took effect."""
         if (done := self._waiting.pop(position, None)) is not None and not done.done():
             done.set_result(effective)
 
     def fail(self, error: Exception) -> None:
-        """Fail all of them."""
+        """Fail all pending futures, as when this member stops leading."""
         waiting, self._waiting = self._waiting, {}
         for done in waiting.values():
             if not done.done():

@@ -1,5 +1,8 @@
 """What a member of auto-admin keeps durably, as keys and values.
 
+The members replicate the catalog through a Raft log; an *epoch* is Raft's term, and a *position* its index. For each
+transaction, the store (state.py) deletes the ranges of `cleared`, applies `writes`, and ends with `member_value`.
+
 | key | value |
 | --- | --- |
 | `member` | who this member is, what it has promised, and where its log begins: JSON |
@@ -47,7 +50,9 @@ class Damaged(Exception):  # noqa: N818
 
 
 class MemberRecord(msgspec.Struct, frozen=True):
-    """`replica` is drawn at the first start on an empty disk and never reused; `incarnation` rises at each start.
+    """A member's identity and its persistent Raft state.
+
+    `replica` is drawn at the first start on an empty disk and never reused; `incarnation` rises at each start.
 
     `group` names the founding that this member belongs to; empty: none yet. `membership` is the one at `base_position`,
     an encoded `Membership`; the log says how it went on. The log's entries follow (`base_position`, `base_epoch`).
@@ -65,9 +70,15 @@ class MemberRecord(msgspec.Struct, frozen=True):
     applied: int = 0
     format: int = FORMAT
     flushes: int = 0
-    """For the roll call. An older release would reset it, so it stays 0 until none can return."""
+    """Counts the writes, so that peers can detect a disk that has lost some (attester.py).
+
+    An older release would reset it, so it stays 0 until the cluster can no longer be downgraded to one.
+    """
     records_sum: int | None = None
-    """Only in the stored form: the sum of all other records' checksums. Older releases write none."""
+    """Only in the stored form: the sum of all other records' checksums, which reveals a missing or outdated record.
+
+    Older releases write none.
+    """
 
 
 class _Head(msgspec.Struct, frozen=True):
@@ -140,7 +151,7 @@ def cleared(write: StateWrite) -> Iterator[tuple[bytes, bytes]]:
         yield LOG, log_key(write.member.base_position + 1)
         if write.entries:
             yield log_key(write.entries[0].position), _after(LOG)
-    if any(change.update.from_version == 0 for change in write.changes):
+    if any(change.update.from_version == 0 for change in write.changes):  # a whole catalog, not a delta
         for kind in (*_KINDS, RECORD):
             yield kind, _after(kind)
 
@@ -170,7 +181,7 @@ def _catalog_writes(change: CatalogChange) -> Iterator[tuple[bytes, bytes | None
     for key, body in _bodies(update):
         yield key, with_checksum(key, body)
     for key, level in ((FEATURES, update.feature_level), (REQUIRED, update.required_level)):
-        if level or update.from_version == 0:
+        if level or update.from_version == 0:  # in a delta, a level of 0 means unchanged
             yield key, with_checksum(key, b"%d" % level)
     counters = {f"next_{kind}": count for kind, count in asdict(change.counters).items()}
     head = _Head(FORMAT, update.cluster_id, update.epoch, update.version, **counters)
@@ -221,7 +232,7 @@ def read(found: Sequence[tuple[bytes, bytes]]) -> StoredState:
             raise Damaged("records are missing, or are older than the others")
         member = msgspec.structs.replace(member, records_sum=None)
     elif entries or (records and msgspec.json.decode(records.get(CATALOG, b"{}")).get("format") != 1):
-        raise Damaged("the member's own record is missing")
+        raise Damaged("the member's own record is missing")  # only an empty store or one of format 1 may lack it
     return StoredState(member, entries, _catalog(records))
 
 

@@ -1,5 +1,8 @@
 """A member's copy of the log, and the only code in auto-admin that writes durable state.
 
+This is the Raft log of catalog changes, which member.py drives. An *epoch* is Raft's term, and a *position* its index.
+In `record`, the entries begin after `base_position`, and the stored catalog is as of the position `applied`.
+
 All writes queued between two flushes share one synced transaction. To keep the log small, the catalog is checkpointed
 periodically and the log before it is trimmed, except for a tail for lagging followers.
 
@@ -43,16 +46,16 @@ class ReplicatedLog:
         self._executor = executor
         self.record = MemberRecord("", 0)
         self.entries: list[Entry] = []
-        self._pending: list[Entry] = []
-        self._unsaved: list[tuple[int, CatalogChange]] = []
-        self._applied = 0
-        self._covered: CatalogChange | None = None
-        self._restarts = False
+        self._pending: list[Entry] = []  # the entries for the next flush
+        self._unsaved: list[tuple[int, CatalogChange]] = []  # (position, change) applied since the last checkpoint
+        self._applied = 0  # the position of the catalog in memory
+        self._covered: CatalogChange | None = None  # a leader's snapshot for the next flush
+        self._restarts = False  # whether that snapshot discards the whole stored log
         self._dirty = False
         self.writing = False
-        self.flushes = 0
+        self.flushes = 0  # since this start; it shows whether the disk makes progress
         self.attester: Attester | None = None
-        """Flushes are counted once it is set."""
+        """Detects lost writes by sharing `record.flushes` with the peers. That count rises only once this is set."""
         self._callbacks: list[Callable[[bool], None]] = []
         self._wanted = asyncio.Event()
 
@@ -69,6 +72,7 @@ class ReplicatedLog:
         callbacks, self._callbacks = self._callbacks, []
         for callback in callbacks:
             callback(False)
+        # The catalog in memory survives a reload, so the changes since the stored checkpoint must still be saved.
         self._unsaved = [(at, change) for at, change in self._unsaved if at > self.record.applied]
         self._applied = max(self._applied, self.record.applied)
         return stored
@@ -84,7 +88,7 @@ class ReplicatedLog:
         return self.record.base_position + 1
 
     def summary(self) -> LogSummary:
-        """The log as the core wants it."""
+        """Return the log in the form that Raft starts from. `spans` has (epoch, first position) for each epoch."""
         base, epoch = self.record.base_position, self.record.base_epoch
         spans = [(epoch, base)] if base else []
         for entry in self.entries:
@@ -132,12 +136,12 @@ class ReplicatedLog:
         self._want()
 
     def save(self, state: HardState) -> None:
-        """Epoch and vote."""
+        """Queue a new epoch and vote."""
         self.record = msgspec.structs.replace(self.record, epoch=state.epoch, vote=state.vote)
         self._want()
 
     def append(self, entries: Sequence[Entry]) -> None:
-        """Entries, which replace those at their positions and all after."""
+        """Queue entries, which replace those at their positions and all after."""
         first = entries[0].position
         del self.entries[first - self.first_position :]
         self.entries.extend(entries)
@@ -231,7 +235,7 @@ class ReplicatedLog:
             self.writing = False
         self.flushes += 1
         self._unsaved = [(at, change) for at, change in self._unsaved if at > write.member.applied]
-        if last:
+        if last:  # 0: the log has never had an entry
             flushed(last, epoch)
 
     def _write_and_count(self, write: StateWrite) -> None:
@@ -241,6 +245,7 @@ class ReplicatedLog:
             self.attester.mark(write.member.flushes)
 
     def _next_write(self) -> StateWrite:
+        """Build the next transaction. If a checkpoint is due, this also trims the log in memory."""
         if self._covered is not None:
             return StateWrite(self.record, tuple(self._pending), self._restarts, (self._covered,))
         if self._applied - self.record.applied < SAVE_ENTRIES:

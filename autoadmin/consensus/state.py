@@ -1,4 +1,11 @@
-"""The durable store of an auto-admin member: one synced transaction per flush. records.py defines the contents."""
+"""The durable store of an auto-admin member: one synced transaction per flush. records.py defines the contents.
+
+It holds the member's Raft log and the catalog. Three things guard it:
+
+- The *sum* of all records' checksums is stored with each write, so that a missing or outdated record shows.
+- The *ballast* is a file that reserves disk space, and gives it up when a write finds the disk full.
+- `counts` keeps the numbers of flushes outside LMDB, to detect a store that has lost its last writes (attester.py).
+"""
 
 from __future__ import annotations
 
@@ -72,7 +79,7 @@ class LmdbState:
             raise StateError(f"The data directory {directory} is in use by another auto-admin.") from None
         self._environment: lmdb.Environment | None = None
         self._ballast = Ballast(self._disk, directory, ADMIN_BALLAST_BYTES)
-        self._sum: int | None = None
+        self._sum: int | None = None  # None until the records are read, after each opening
         try:
             if damage := structural_damage(f"{directory}/state"):
                 raise Damaged(damage)
@@ -99,7 +106,7 @@ class LmdbState:
         return self._environment
 
     def _with_ballast(self, work: Callable[[], object]) -> None:
-        """Do `work`, with the ballast if the disk is full."""
+        """Run `work`, retrying with the ballast's space if the disk is full. Refill the ballast once there is room."""
 
         def attempt() -> None:
             try:
@@ -134,7 +141,9 @@ class LmdbState:
 
     def _commit(self, write: StateWrite) -> None:
         with self._opened().begin(write=True) as transaction:
-            if transaction.id() != self._opened().info()["last_txnid"] + 1:  # opening it again renews that file
+            # LMDB takes the id from its lock file, which must agree with the data file. If it does not, `write` closes
+            # the environment, and the next opening renews the lock file.
+            if transaction.id() != self._opened().info()["last_txnid"] + 1:
                 raise Damaged("LMDB's lock file names another transaction")
             total = _verified_sum(_records(transaction)) if self._sum is None else self._sum
             for first, end in cleared(write):
@@ -162,7 +171,7 @@ def _records(transaction: lmdb.Transaction) -> list[tuple[bytes, bytes]]:
 
 
 def _verified_sum(records: list[tuple[bytes, bytes]]) -> int:
-    """A new sum over damaged records would hide the damage. Raises Damaged."""
+    """Check the records and return their sum. Without the check, a new sum would hide any damage. Raises Damaged."""
     read(records)
     return sum_of(records)
 
@@ -181,7 +190,10 @@ CONTRADICTED = (
     "The other members have gone on without changes that this one has committed: stop all members, move the folder "
     "state of each away, and start them again; they then take the newest catalog that the storage nodes hold."
 )
-"""The member that lost those changes stops too, and the third cannot take in two new ones."""
+"""The error with which member.py stops when the group lacks changes that this member has committed.
+
+All members must be reset: the one that lost those changes stops too, and the third alone has no majority.
+"""
 
 
 def damaged(directory: str, reason: object) -> StateError:

@@ -1,4 +1,8 @@
-"""Converts replication messages to and from proto/members.proto, and catalog changes to and from log payloads."""
+"""Converts replication messages to and from proto/members.proto, and catalog changes to and from log payloads.
+
+Auto-admin's members replicate the catalog with Raft. Each request is one call with a `Frame`, and is answered in that
+call's `Reply`. The *core* is the Raft state machine; heartbeats and snapshots are handled outside it.
+"""
 
 from __future__ import annotations
 
@@ -13,17 +17,17 @@ from trizone.replication.heartbeats import Beat
 from trizone.replication.messages import Append, AppendReply, HandOver, Message, VoteReply, VoteRequest
 
 PARTITION = 1
-"""All that the members replicate is one log; the core's beats want a number for it."""
+"""A fixed id for auto-admin's only log. The messages are shared with storage nodes, so they must name a partition."""
 
 
 def change_to_wire(change: CatalogChange) -> members_pb2.Change:
-    """One step of the catalog."""
+    """Encode a catalog change. Its counters, the next free ids, travel as JSON."""
     counters = msgspec.json.encode(asdict(change.counters))
     return members_pb2.Change(update=convert.update_to_wire(change.update), counters=counters)
 
 
 def change_from_wire(message: members_pb2.Change) -> CatalogChange:
-    """One step of the catalog."""
+    """Decode a catalog change."""
     return CatalogChange(convert.update_from_wire(message.update), msgspec.json.decode(message.counters, type=Counters))
 
 
@@ -63,7 +67,7 @@ def message_of(frame: members_pb2.Frame) -> Message | None:
 
 
 def put_answer(reply: members_pb2.Reply, message: Message) -> None:
-    """A voter's or a follower's answer."""
+    """Encode the answer to a vote request or an append into `reply`."""
     if isinstance(message, VoteReply):
         reply.vote.CopyFrom(convert.vote_reply_to_wire(PARTITION, message))
     elif isinstance(message, AppendReply):

@@ -67,6 +67,7 @@ async def change_table(catalog: RegionCatalog, name: str, change: Callable[[Tabl
         if changed == record.table:
             return changed
         try:
+            # `inherits_key`: a changed encryption key comes from another region, and was not chosen by a client here.
             await catalog.changes.update_table(
                 name, encode_table(changed), record.table.schema_version, record.version, inherits_key=True
             )
