@@ -1,4 +1,8 @@
-"""A storage node's process: reads settings, picks the real clock, disk and network, and wires them together."""
+"""A storage node's process: reads settings, picks the real clock, disk and network, and wires them together.
+
+The node itself is in `node.py`, and gets these dependencies as `Seams`. An *ephemeral* node, which is for tests, never
+syncs its disk, so it needs no threads for that. *Faults* are failures that a user injects, such as a slow disk.
+"""
 
 from __future__ import annotations
 
@@ -52,7 +56,7 @@ from trizone.storagenode.storage.store import StoreError
 
 WORKER_THREADS = 2
 SEARCH_THREADS_MAX = 4
-"""A few threads take all of the memory's speed."""
+"""The most threads for vector searches. A few already use up the memory bandwidth."""
 
 _log = logging.getLogger("storagenode")
 
@@ -74,7 +78,7 @@ async def serve(settings: StorageNodeSettings, stop: asyncio.Event) -> None:
     transport = GrpcTransport(security)
     settings = msgspec.structs.replace(settings, advertise=advertised(settings.listen, settings.advertise))
     log_executor = sync_delay.inline_executor() if settings.ephemeral else ThreadExecutor("log")
-    counts_executor = log_executor if settings.ephemeral else ThreadExecutor("counts")
+    counts_executor = log_executor if settings.ephemeral else ThreadExecutor("counts")  # saves the count of log flushes
     executor = ThreadExecutor("work", WORKER_THREADS)
     threads = min(SEARCH_THREADS_MAX, len(usable_cores()))
     searches = ThreadExecutor("search", threads)
@@ -110,7 +114,7 @@ async def serve(settings: StorageNodeSettings, stop: asyncio.Event) -> None:
         registry.register(StorageNodeMetrics(node))
         registry.register(ClockMetrics(settings.region, node.time_keeper.state))
         _log.info("storage node %s serves at %s", settings.name, node.address, extra={"metrics": status.address})
-        settle_garbage()
+        settle_garbage()  # later garbage collections skip all objects that exist now
         if not settings.ephemeral:
             node.tasks.essential(identity.watch_identity(disk, data))
             disk.before_creating = lambda: _exit_if_emptied(disk, settings, security)
@@ -146,7 +150,11 @@ async def _report(transport: GrpcTransport, settings: StorageNodeSettings, failu
 
 
 def _exit_if_emptied(disk: LocalDisk, settings: StorageNodeSettings, security: Security) -> None:
-    """End as a killed process does. A new file in the emptied directory would keep the next process from starting."""
+    """If the data directory was emptied while the node ran, report that and exit at once, without any clean-up.
+
+    The disk calls this before it creates a file. A new file in the emptied directory would keep the next process from
+    starting.
+    """
     try:
         identity.check_identity(disk, settings.data)
     except IdentityError as error:

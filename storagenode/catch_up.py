@@ -1,4 +1,8 @@
-"""Whether a storage node has caught up, so that a rolling restart may stop the next one."""
+"""Whether a storage node has caught up, so that a rolling restart may stop the next one.
+
+The status server answers `/readyz?synced` from `waiting_for`. A *place* is the catalog's record of a node or of a
+replica, and a partition's `wanted_voters` are its replicas after any pending move.
+"""
 
 from __future__ import annotations
 
@@ -9,11 +13,11 @@ from trizone.storagenode.replicas.hosted import HostedReplica
 
 
 def waiting_for(node: StorageNode) -> str:
-    """What the node still lacks; empty when every replica that it should hold is in sync."""
+    """Return what the node still lacks, or "" when every replica that it should hold is in sync."""
     topology, own = node.topology, node.identity.node
     if own not in topology.nodes:
         return "the catalog does not list this node"
-    if node.impairment.hung_s:
+    if node.impairment.hung_s:  # its disk has stopped answering
         return node.impairment.detail
     # A node that lost its disk has a new id. It is not complete while its old id still holds replicas.
     ids = {place.id for place in topology.nodes.values() if place.name == node.settings.name} | {own}
@@ -35,5 +39,9 @@ def _rejoins(partition: Partition, node: NodePlace) -> bool:
 
 
 def _awaits_keys(hosted: HostedReplica) -> bool:
-    """While the key service is unreachable, the next node may be the last that has the keys in memory."""
+    """Return whether the replica lacks encryption keys that the key service has not refused, so that they may come.
+
+    The restart must wait for them: while that service is unreachable, the next node may be the last that has the keys
+    in memory.
+    """
     return hosted.locked and hosted.not_serving().reason != Refusal.KEY_REFUSED

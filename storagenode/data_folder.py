@@ -1,7 +1,7 @@
 """Locks a storage node's data folder for the life of the process.
 
 Two processes on one folder would write into each other's log, so it is locked. Nodes in containers that share a
-volume take the first numbered folder in it that is free.
+volume take the first numbered folder in it that is free (the setting `data_slots`), and add its number to their name.
 """
 
 from __future__ import annotations

@@ -1,4 +1,9 @@
-"""What a node serves to routers and auto-admin. Callers from another cluster get nothing."""
+"""What a node serves to routers and auto-admin. Callers from another cluster get nothing.
+
+`node.py` registers these methods as RPC handlers; their docstrings begin with the RPC's name. The *catalog*, or
+topology, lists the cluster's tables, partitions and nodes. Nodes serve their copy of it so that routers can start while
+auto-admin is down. The *relay* passes requests on to a node that the caller cannot reach itself.
+"""
 
 from __future__ import annotations
 
@@ -19,7 +24,10 @@ from trizone.storagenode.serving.relay import Relay
 
 
 class Endpoints:
-    """`is_stuck()`: the node should let routers look for another."""
+    """A node's handlers for catalog, status and data requests.
+
+    While `is_stuck()`, as when the disk hangs, streams send no keep-alive messages, so that routers try another node.
+    """
 
     def __init__(
         self,
@@ -48,6 +56,7 @@ class Endpoints:
         request = node_pb2.CatalogRequest.FromString(message)
         if request.cluster_id != self._settings.cluster_id:
             return b""
+        # Catalogs are ordered by `at`, their (epoch, version). A caller without a copy sends version 0.
         if request.version and self._topology().at <= (request.epoch, request.version):
             return common_pb2.CatalogUpdate(cluster_id=request.cluster_id).SerializeToString()
         return self._encoder.encode(self._topology())

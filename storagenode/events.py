@@ -1,4 +1,14 @@
-"""Passes the events of a node's replicas to the parts that act on them."""
+"""Passes the events of a node's replicas to the parts that act on them.
+
+A `HostedReplica` calls these methods, so that it need not know the higher layers. Common to several of them:
+
+- `_reports.touch` marks a replica for the next report to auto-admin, and `_session.changed` sends that report now.
+- A *beat* is the heartbeat between two nodes. It carries commit positions, and its reply grants the leaders' leases.
+- `after_surge` runs work at once, unless many elections are under way; then it waits until they are over.
+- A *lazy* partition exists only in test clusters and has no followers yet, so it needs no early beat or report.
+
+An *epoch* is a Raft term.
+"""
 
 from __future__ import annotations
 
@@ -56,13 +66,13 @@ class NodeEvents:
         self.elections_won = 0
 
     def send(self, hosted: HostedReplica, message: Message) -> None:
-        """Send a vote or an order to its target replica. Delivery is not guaranteed."""
+        """Send an election or leadership-transfer message to its target replica. Delivery is not guaranteed."""
         link = self._peers.link(hosted.nodes.get(message.to, 0))
         if link is not None:
             link.send(hosted, message)
 
     def wake(self, hosted: HostedReplica, peer: int) -> None:
-        """There are entries for replica `peer`."""
+        """Have the leader's new entries sent to replica `peer`."""
         self._sending.wake(hosted, peer)
 
     def members_changed(self, hosted: HostedReplica) -> None:
@@ -73,7 +83,7 @@ class NodeEvents:
             self._elections.beat_soon()
 
     def committed(self, hosted: HostedReplica) -> None:
-        """The next beats tell how far the leader's log is committed."""
+        """Put the leader's new commit position into the next beat to each follower's node."""
         for member in hosted.replica.membership.members:
             node = hosted.node_of(member.replica)
             if node in self._peers.leads:
@@ -86,7 +96,7 @@ class NodeEvents:
         if not (hosted.dropped or may_wait):
             self._elections.after_surge(self._session.changed)
         if hosted.replica.role == "leader":
-            self.elections_won += hosted.replica.epoch != hosted.led_epoch
+            self.elections_won += hosted.replica.epoch != hosted.led_epoch  # count each epoch once
             hosted.led_epoch = hosted.replica.epoch
             self._coordinator.consider(hosted)
             if not may_wait:
@@ -103,7 +113,7 @@ class NodeEvents:
         self._readers.wake(hosted)
 
     def sealed(self, hosted: HostedReplica) -> None:
-        """Go on with the replica's split, and report it."""
+        """Go on with the split that has closed this replica, and report it while its children still depend on it."""
         self._participants.of(hosted).wake()
         self._coordinator.consider(hosted)
         if not hosted.children_durable:
@@ -111,7 +121,7 @@ class NodeEvents:
             self._session.changed()
 
     def locked(self, hosted: HostedReplica) -> None:
-        """Report it, and unlock it as soon as its keys are there."""
+        """Report that the replica lacks its encryption keys, and have it unlocked as soon as they are there."""
         self._reports.touch(hosted.partition_id)
         self._locking.wake()
 
@@ -119,13 +129,16 @@ class NodeEvents:
         """Schedule the replica to apply its committed entries. `soon`: something waits for them."""
         if soon:
             self._applier.soon(hosted)
-        elif hosted.replica.only_epoch_start_unapplied:
+        elif hosted.replica.only_epoch_start_unapplied:  # just a new leader's empty entry
             self._elections.after_surge(partial(self._applier.later, hosted))
         else:
             self._applier.later(hosted)
 
     def install(self, hosted: HostedReplica, live_peer: int = 0) -> None:
-        """Get a snapshot for the replica from its leader, or from `live_peer` while it hears none."""
+        """Get a snapshot for the replica from its leader, or from `live_peer` while it hears no leader.
+
+        A split's child fetches none while its parent on this node is about to give it its rows (`will_endow`).
+        """
         self._installer.install(hosted, live_peer, partial(self._participants.will_endow, hosted))
 
     def damaged(self, hosted: HostedReplica, fault: Damage, reason: str) -> None:
@@ -138,7 +151,7 @@ class NodeEvents:
         self._repairs.log_damaged(hosted, error)
 
     def watch(self, hosted: HostedReplica) -> None:
-        """The replica's deadline may have changed."""
+        """Reschedule the replica's Raft timer, whose deadline may have changed."""
         self._elections.watch(hosted)
 
 

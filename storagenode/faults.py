@@ -48,6 +48,7 @@ class NodeFaults:
     def _set_slowness(self, state: FaultState) -> None:
         """Slow down the disk and the event loop as this node's newest faults of these kinds ask."""
         own = [fault for fault in state.faults.values() if fault.node == self._node.settings.name]
+        # Without a delay, the disk hangs for as long as the fault lasts.
         delays_s = [fault.delay or math.inf for fault in own if fault.kind == "slow-disk"]
         self._sync_delay.seconds = delays_s[-1] if delays_s else 0.0
         self._stalls.follow([fault for fault in own if fault.kind == "slow-node"])
@@ -95,6 +96,7 @@ class NodeFaults:
         """Treat the disks of the named nodes as full, and no others. None among the `names` stands for all nodes."""
         node = self._node
         full = {place.id for place in node.topology.nodes.values() if names & {None, place.name}}
+        # `peers.leads` has the nodes that this one has had a link to. No other would tell it about its disk.
         changed, self._full_nodes = (full ^ self._full_nodes) & node.peers.leads.keys(), full
         # Switch this node's own disk, and then wait for the news from the peers whose disks have changed.
         if node.space.treat_as_full != bool(names & {None, node.settings.name}):

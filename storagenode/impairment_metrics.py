@@ -1,4 +1,9 @@
-"""The Prometheus metrics of a storage node's impairment and broken links."""
+"""The Prometheus metrics of a storage node's impairment and broken links.
+
+A node is *impaired* while it runs but works badly, as with a slow disk, and for a time of *probation* afterwards. A
+link is *broken* if one process cannot reach a node; another node may then *relay* its requests. `metrics.py` calls
+`impairment_metrics` on each scrape.
+"""
 
 from __future__ import annotations
 

@@ -25,7 +25,7 @@ class StorageNodeMetrics(Collector):
         self._node = node
 
     def collect(self) -> Iterable[Metric]:
-        """The families."""
+        """Yield all of the node's metrics. The *scrub* that some count is the background search for damaged data."""
         node = self._node
         replicas = list(node.replicas)
         yield _info(node)
@@ -114,7 +114,7 @@ def _info(node: StorageNode) -> GaugeMetricFamily:
 
 
 def _snapshot_metrics(node: StorageNode) -> Iterable[Metric]:
-    """The largest amount of log that any replica would have to replay."""
+    """Yield the largest amount of log that any replica would have to replay, and the time of the last snapshot."""
     logged = [node.snapshots.copier.logged_since(hosted.partition_id) for hosted in node.replicas]
     yield _gauge("log_since_snapshot_bytes_max", "Log since the last snapshot of a replica.", max(logged, default=0))
     taken = node.snapshots.copier.last_taken_at
@@ -125,7 +125,7 @@ def _snapshot_metrics(node: StorageNode) -> Iterable[Metric]:
 
 
 def _index_metrics(lags: list[IndexLag]) -> Iterable[Metric]:
-    """Lag and backlog of each index, the worst and the sum of the partitions led here."""
+    """Return each global index's highest lag and its total of waiting rows, over the partitions led here."""
     seconds = GaugeMetricFamily(
         "trizone_storagenode_index_lag_seconds",
         "Age of the oldest write that a global index does not show.",

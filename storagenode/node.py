@@ -2,6 +2,15 @@
 
 `start` recovers the state on disk and starts listening; `run` serves until `stop`. All work happens inside `run`, so
 cancelling it simulates a crash.
+
+The package's `__init__.py` says what each part does. Terms used here:
+
+- `Seams` are the injected clock, disk, network and threads. An *ephemeral* node, which is for tests, never syncs.
+- The *incarnation* counts the node's starts on this disk, from 1.
+- The *attester* counts the log's flushes. After a restart, the *roll call* compares that count with what peers
+  remember, to detect a disk that has lost writes. For `doubt_seconds`, a vote then counts only if all voters agree.
+- Several short runs in a row make the next start discard the stores, since a damaged one can crash the process.
+  `record_steady` resets that count.
 """
 
 from __future__ import annotations
@@ -191,13 +200,15 @@ class StorageNode:
             self._catalog_updates.follow(self.topology.full())
             for hosted in self.replicas:
                 self.upkeep.repairs.resume(hosted)
-                if committed_seal(hosted.partition) is not None:
+                if committed_seal(hosted.partition) is not None:  # it has split: resume the rest of that work
                     self._events.sealed(hosted)
             self.tasks.essential(self._stop_when_asked())
             await self.tasks.wait()
             await self._close()
         except LogError as error:
-            if isinstance(error, LogContradicted):  # a power cut would make it forget that those entries are committed
+            if isinstance(error, LogContradicted):
+                # A leader lacks entries that are committed here. Block later starts: after a power cut, this node would
+                # no longer know that they are committed, and would let the only copy be overwritten.
                 await self.attester.forbid_starts(CONTRADICTED)
             with suppress(OSError):  # the stores are not the cause, so repeated starts must not discard them
                 stop_files.record_steady(self._seams.disk, self.settings.data)
@@ -254,11 +265,13 @@ class StorageNode:
     # --- wiring: each step uses the parts of the steps before it, and adds its loops ---
 
     def _build_attester(self, log_flushes: int) -> None:
+        """Create the attester, and decide whether replicas must wait for the roll call."""
         identity, seams, topology = self.identity, self._seams, self.topology
-        run = identity.incarnation << RUN_BITS | seams.random.below(1 << RUN_BITS)
+        run = identity.incarnation << RUN_BITS | seams.random.below(1 << RUN_BITS)  # unique even on a restored disk
         executor = seams.log_executor if self.settings.ephemeral else seams.counts_executor or seams.executor
         self.attester = Attester(identity.node, run, identity.counted(log_flushes), self._counts, executor)
-        peers_answer = topology.enabled(Feature.ROLL_CALL) or not topology.nodes  # the copy may be damaged too
+        # An empty catalog may mean that its saved copy is damaged too, so assume that the peers have the feature.
+        peers_answer = topology.enabled(Feature.ROLL_CALL) or not topology.nodes
         self.attester.roll_call.is_waiting = peers_answer and identity.incarnation > 1 and not self.settings.ephemeral
 
     def _build_replication(self, folder: SnapshotFolder) -> NodeParts:

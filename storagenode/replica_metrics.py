@@ -1,6 +1,7 @@
 """Prometheus metrics per replica and per table.
 
-A node with more than `REPLICAS_MAX` replicas exports only the totals in `storagenode.metrics`.
+A node with more than `REPLICAS_MAX` replicas exports none per replica, only the totals in `storagenode.metrics`.
+The two tables below list each metric as (name, help text, function that reads its value).
 """
 
 from __future__ import annotations
@@ -91,6 +92,7 @@ def table_metrics(node: StorageNode) -> Iterable[Metric]:
 
 
 _NOBODY: Final = ("", "")
+"""The labels of a table that the catalog does not list."""
 
 
 def _names(node: StorageNode, table_id: int) -> tuple[str, str]:
@@ -100,7 +102,7 @@ def _names(node: StorageNode, table_id: int) -> tuple[str, str]:
         return _NOBODY
     if table.internal:
         return f"({table.internal})", ""
-    if table.index_of:
+    if table.index_of:  # a global index is stored as a table of its own, and this is its base table's id
         base = node.topology.table(table.index_of)
         return _NOBODY if base is None else (base.name, table.index_name)
     return shown_name(node.topology, table), ""

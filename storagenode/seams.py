@@ -28,15 +28,22 @@ class Seams:
     log_executor: BlockingExecutor
     executor: BlockingExecutor
     cpu: Callable[[], CpuUse] = CpuUse
+    """Returns the CPU use for reports to auto-admin. The default measures nothing."""
     ring: KeyRing | None = None
+    """Fetches and caches the tables' encryption keys. None without a key service."""
     search_executor: BlockingExecutor | None = None
+    """Runs vector searches. With None, they use `executor`, as all other blocking work does."""
     search_threads: int = 1
     counts_executor: BlockingExecutor | None = None
-    """Syncs the counts of flushes beside the log. Votes wait for it, so it must not share a thread with long work."""
+    """Syncs the file that counts the log's flushes, by which a node detects that its disk has lost writes.
+
+    Votes wait for it, so it must not share a thread with long work. With None, `executor` is used.
+    """
     checkpoints: Schedule = field(default_factory=Schedule)
+    """Decides when a store saves a state to which it can return after a power cut."""
     restored_at_start_bytes: int = 32 << 20
-    """Stores beyond this sum are restored while the node serves."""
+    """The bytes of lost stores that a start restores from snapshots. The others are restored while the node serves."""
     lazy_partitions: bool = False
-    """Whether a lazy partition's replica opens at its first request. Only a cluster in a single process sets it."""
+    """Whether a new partition may stay unopened until its first request. Only a single-process cluster sets it."""
     cpu_seconds: Callable[[], float] = lambda: 0.0
     """Returns the CPU time of the process, which tells a busy node from one that is kept from running."""

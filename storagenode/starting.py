@@ -1,4 +1,14 @@
-"""Startup before serving: opens the log in a crash-safe order, and waits for space on a full disk."""
+"""Startup before serving: opens the log in a crash-safe order, and waits for space on a full disk.
+
+`StorageNode.start` runs its recovery, which calls `open_log`, inside `when_there_is_room`.
+
+Only the log is synced with every write. So after a power cut or repeated crashes, which the markers of `stop_files`
+reveal, the stores are *untrusted*. The log itself is checked against `FlushCounts`, a separate file that counts its
+flushes. `identity.incarnation` counts the node's starts, from 1.
+
+On a full disk, space comes from the *ballast*, a file allocated in advance for this purpose, and from the *trash*,
+which holds discarded stores.
+"""
 
 from __future__ import annotations
 
@@ -41,12 +51,16 @@ def open_log(
     if identity.incarnation > 1 and stores.existing() and not has_log(disk, f"{data}/log"):
         # A fresh log would forget the votes of replicas that are still members.
         raise LogBroken(f"the node holds replicas, but its log is lost: {LogCorrupt.REMEDY}")
-    if counts.owner not in (0, identity.node):
+    if counts.owner not in (0, identity.node):  # 0: no node is recorded
         raise LogBroken(f"identity.json names another node than the other files, so it is damaged: {LogCorrupt.REMEDY}")
     stop = stop_files.last_stop(disk, data)
 
     def before_writing(flushes: int) -> None:
-        """The stores of a node that has lost its log may be the last copy, so they go only now."""
+        """Check that the log has lost none of its flushes, and only then discard untrusted stores.
+
+        `NodeLog.open` calls this after reading the log and before changing it. The order matters, since the stores of
+        a node that has lost its log may be the last copy.
+        """
         if evidence := counts.loss(identity.node, identity.counted(flushes)):
             raise LogContradicted() if counts.is_contradicted else LogForgotten(evidence)
         if stop is LastStop.KEEPS_CRASHING:
@@ -80,6 +94,7 @@ def _require_replay(disk: Disk, data: str, recovered: Recovered) -> None:
     """Durably note that no store serves before it has applied its log, even if this process is killed."""
     healths = load_healths(disk, data)
     for found in recovered.replicas.values():
+        # The epoch (Raft term) and position of the replica's last log entry.
         end = (found.epochs[-1][0] if found.epochs else found.snapshot_epoch, found.last_position)
         healths[found.replica] = after_restart(healths.get(found.replica, WHOLE), end)
     save_healths(disk, data, healths)

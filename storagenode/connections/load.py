@@ -1,5 +1,8 @@
 """Measures a node's request load, and shares its time and memory between streams and background work.
 
+Each router's stream has a *backlog*, the queue of its requests that cannot finish at once. A `LoadDetector` is called
+to ask whether a counter rises faster than a given rate, and a `TimeShare` tells background work how long to pause.
+
 All backlogs of a node use one `ServingLoad`. It limits the memory of their queued requests, divides a turn on the event
 loop between them, and slows background work, such as exports, while the cluster has clients.
 """
@@ -50,7 +53,7 @@ class ServingLoad:
         self.background = TimeShare(clock, self.cluster_has_clients, BACKGROUND_SHARE)
         """For background requests, such as an export's reads."""
         self.own_jobs = TimeShare(clock, self.cluster_has_clients, BACKGROUND_SHARE)
-        """For the jobs that this node runs. They do not poll for their turn, so they would starve those requests."""
+        """For the jobs that this node runs. They do not poll for their turn, so they would starve `background`."""
         self.turn_seconds = TURN_SECONDS
         """How long one stream may occupy the event loop: its share of `TURN_SECONDS`."""
         self._backlogs = 0

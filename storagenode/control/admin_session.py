@@ -91,7 +91,7 @@ class AdminSession:
         tasks.restarting("report_timer", self._tick)
         try:
             async for update in updates:
-                if update.removed_tables and not update.tables:
+                if update.removed_tables and not update.tables:  # a deletion, which lists partitions unless lazy
                     await asyncio.sleep(DELETION_PAUSE_SECONDS if update.partitions else LAZY_DELETION_PAUSE_SECONDS)
                 on_update(update)
                 self._updated_at = self._clock.boottime()
@@ -121,6 +121,7 @@ class AdminSession:
                     report = self._reports.sign_of_life()
                 else:
                     report = self._reports.report(state.since(told))
+                # In a stream's first report, say whether a leader has only just confirmed this node's catalog.
                 report.resumes = told is None and began - self._updated_at < RESUME_WINDOW_S
                 told = state
                 report.supported_level = SUPPORTED_LEVEL

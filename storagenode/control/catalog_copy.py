@@ -23,7 +23,7 @@ def load_catalog(disk: Disk, directory: str) -> Topology:
     The copy is only a hint, and auto-admin sends it again. Raises TooOldError if it requires a newer release.
     """
     content = read_file(disk, f"{directory}/{FILE_NAME}")
-    try:
+    try:  # `unchecked` verifies and strips the checksum that `checked` has added
         update = common_pb2.CatalogUpdate.FromString(layout.unchecked(content or b""))
     except (StoreBroken, DecodeError):
         return Topology()

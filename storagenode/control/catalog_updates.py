@@ -165,6 +165,7 @@ def _is_only_lazy(change: CatalogUpdate, before: Topology) -> bool:
 
 def _may_wait(change: CatalogUpdate, before: Topology) -> bool:
     """Return whether the update only ends the creation of tables, or forgets the partitions of deleted ones."""
+    # Apart from these fields, the update must be empty.
     rest = replace(change, tables=(), removed_partitions=(), feature_level=0, required_level=0)
     if rest != CatalogUpdate(change.cluster_id, change.epoch, change.from_version, change.version):
         return False

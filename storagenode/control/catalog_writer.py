@@ -39,7 +39,10 @@ class CatalogWriter:
         self._saved.clear()
 
     async def saved(self) -> None:
-        """Wait until the newest catalog is durable. The save may use reserved space: the caller frees space next."""
+        """Wait until the newest catalog is durable.
+
+        A replica's drop waits here. It frees space next, so on a full disk this save may use reserved space.
+        """
         self._awaited = not self._saved.is_set()
         await self._saved.wait()
 

@@ -34,12 +34,14 @@ def problem_of(hosted: HostedReplica) -> ReplicaProblem | None:
     """Return the first reason for which the replica does not work, or None if it works."""
     replica = hosted.replica
     state = hosted.health.state
-    if hosted.store_state.is_postponed:
+    if hosted.store_state.is_postponed:  # its store has yet to be restored from its snapshot after a start
         return ReplicaProblem.REPLAYING
     problems = {
         ReplicaProblem.STRANDED: state is HealthState.STRANDED,
         ReplicaProblem.REPAIRING: state is HealthState.REPAIRING,
+        # After a restart its vote counts only in a unanimous election (`doubt`), and it knows no leader.
         ReplicaProblem.WAITING: replica.doubt.seconds and not replica.leader,
+        # It is campaigning, other than for a planned (`ordered`) change of leader.
         ReplicaProblem.LEADERLESS: replica.ballot is not None and not replica.ballot.ordered,
         ReplicaProblem.EMPTY: replica.lacks_state or replica.wanted_snapshot is not None,
         ReplicaProblem.FULL: hosted.out_of_space,
@@ -124,7 +126,7 @@ def replica_state(hosted: HostedReplica, filled: frozenset[int]) -> tuple[object
     replica = hosted.replica
     return (
         replica.replica,
-        hosted.steps,
+        hosted.steps,  # rises with every event on the replica, which covers most fields
         replica.commit,
         replica.lacks_state,
         replica.wanted_snapshot is None,

@@ -100,6 +100,7 @@ class Reports:
             cluster_id=self._identity.cluster_id,
             node=node_to_wire(self._place()),
             incarnation=self._identity.incarnation,
+            # After a refused update (`gap`), claiming to have no catalog makes auto-admin send all of it.
             catalog_epoch=0 if self._catalog.gap else self._catalog.topology.epoch,
             catalog_version=0 if self._catalog.gap else self._catalog.topology.version,
             pid=os.getpid(),
@@ -126,7 +127,7 @@ class Reports:
         """Return a value that changes whenever there is something new to report."""
         replicas = self.replicas.states()
         space = self._space
-        step = min(DISK_STEP, self._volume.size // 100) or DISK_STEP
+        step = min(DISK_STEP, self._volume.size // 100) or DISK_STEP  # the size is 0 before the first report
         disk = space.free // step, space.trash_bytes // step, space.short, self._is_encrypted()
         impairment = self._peers.vitals.report
         health = impairment.reason, impairment.hung_s

@@ -1,5 +1,9 @@
-"""Appends on the wire. Their entries are framed as in the node's log, so that a follower logs the very bytes it
-received."""
+"""Encodes and decodes Appends, the Raft messages that carry a leader's entries to a follower.
+
+The entries are framed as in the node's log, so that a follower logs the very bytes it received. An *epoch* is a Raft
+term. A `lowest` Append starts where the leader's log begins, and carries the membership at that point. `held` is the
+position up to which every live replica with items has the log.
+"""
 
 from __future__ import annotations
 
@@ -27,7 +31,7 @@ class OutgoingAppend(NamedTuple):
 
 
 def append_to_wire(partition: int, append: Append) -> OutgoingAppend:
-    """Entries for a follower."""
+    """Encode an Append, keeping its entries apart for `serialized`."""
     message = replication_pb2.Append(
         partition=partition,
         from_replica=append.sender,
@@ -44,7 +48,11 @@ def append_to_wire(partition: int, append: Append) -> OutgoingAppend:
 
 
 def serialized(frame: replication_pb2.PeerFrame, sequence: int, appends: Sequence[OutgoingAppend]) -> bytes:
-    """An empty frame, with a batch of this number put into it."""
+    """Return the bytes of `frame`, which has no content yet, with `appends` added as batch number `sequence`.
+
+    Protobuf would copy the entries several times, so the fields are joined by hand. `before_bytes` returns the tag and
+    length that precede a field's bytes.
+    """
     batch = [number_field(_SEQUENCE, sequence)]
     for append, entries in appends:
         fields = append.SerializeToString() + before_bytes(_ENTRIES, len(entries))
@@ -53,7 +61,7 @@ def serialized(frame: replication_pb2.PeerFrame, sequence: int, appends: Sequenc
 
 
 def append_from_wire(append: replication_pb2.Append) -> Append:
-    """Entries from the leader. Raises ValueError when they are not whole entries of the partition."""
+    """Decode a leader's Append. Raises ValueError unless it holds whole entries of the partition."""
     return Append(
         append.from_replica,
         append.to_replica,

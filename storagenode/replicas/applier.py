@@ -2,6 +2,10 @@
 
 A write is acknowledged once a majority has logged it, and a read first applies all acknowledged writes. Entries can
 therefore accumulate and share one store transaction.
+
+A replica that calls `later` is *gathering*. Every `GATHER_SECONDS`, a *pass* moves some gathering replicas to those
+*waiting*, which `run` applies. `soon` skips the gathering. A replica that `feeds_readers` is a leader whose applied
+writes go on to indexes, other regions or the archive.
 """
 
 from __future__ import annotations
@@ -17,15 +21,17 @@ if TYPE_CHECKING:
 GATHER_SECONDS: Final = 0.05
 SMALL_PER_PASS: Final = 3
 PASSES_MAX: Final = 10
-"""Replicas with few entries take turns, but none waits for more passes than this."""
+"""A replica with few entries is taken only if it is among a pass's first `SMALL_PER_PASS`, or after so many passes."""
 TURN_PASSES: Final = 4
 TURN_BYTES_MAX: Final = 512 << 10
-"""A partition has its turn in every fourth pass, or at this size. Larger batches share more pages, and a mark that is
-set and removed within one batch never reaches the store. Turns keep the pause of each pass short. A
-leader that feeds readers applies in every pass, which bounds the lag of its indexes.
+"""A partition has its turn in every fourth pass, or at this size.
+
+Larger batches share more pages, and a transaction's lock that is set and removed within one batch never reaches the
+store. Turns keep the pause of each pass short. A leader that feeds readers applies in every pass, which bounds the lag
+of its indexes.
 """
 BACKLOG: Final = 32
-"""While more replicas than this wait, each turn also applies this many urgent ones: new leaders serve only then."""
+"""While more replicas than this wait, each step of `run` also applies this many urgent ones, such as new leaders."""
 
 
 class Applier:
@@ -61,7 +67,9 @@ class Applier:
                 self._apply(next(iter(self._waiting)))
                 has_backlog = len(self._waiting) > BACKLOG
                 for hosted in list(islice(self._urgent, BACKLOG)):
-                    if has_backlog or not hosted.partition.applied.position:  # a new table's leaders share a report
+                    # A new leader serves only once it has applied. Those of a new table, still at position 0, are
+                    # applied together, so that one report to auto-admin covers them all.
+                    if has_backlog or not hosted.partition.applied.position:
                         self._apply(hosted)
 
     def _arm(self) -> None:
@@ -72,6 +80,7 @@ class Applier:
             self._timer = loop.call_at(tick * GATHER_SECONDS, self._take_due, tick)
 
     def _take_due(self, tick: int) -> None:
+        """Run one pass. `tick` is its time, in units of `GATHER_SECONDS`."""
         self._timer = None
         self._passes += 1
         may_defer = self._has_ample_space()
@@ -97,5 +106,6 @@ class Applier:
 
 
 def _awaits_turn(hosted: HostedReplica, tick: int) -> bool:
+    """Return whether the replica should skip this pass. Adding its id spreads the partitions over the passes."""
     is_early = (tick + hosted.partition_id) % TURN_PASSES != 0
     return is_early and not hosted.feeds_readers and hosted.applying.size < TURN_BYTES_MAX

@@ -1,4 +1,8 @@
-"""The committed entries of one replica that its store does not have yet."""
+"""The committed entries of one replica that its store does not have yet.
+
+`HostedReplica` appends to `entries` as they commit. `applier.py` later calls `apply_slice`, which applies a *slice*: a
+part small enough not to block the event loop for long. A read calls `flush`, which applies them all.
+"""
 
 from __future__ import annotations
 
@@ -18,7 +22,10 @@ SMALL_ENTRIES, SMALL_BYTES = 128, 128 << 10
 SLICE_BYTES = 768 << 10
 """A slice ends with the entry that exceeds this size. Smaller ones would cost clients' writes more commits."""
 BLOCK_SLICE_BYTES = 48 << 10
-"""The same for sorted blocks, which share few pages. It takes about a millisecond."""
+"""The slice size for *blocks*, the entries of a bulk load, which takes about a millisecond.
+
+Their rows are sorted, so two blocks share few pages, and gain little from sharing a transaction.
+"""
 SLICES_MAX = 8
 """Slices grow with a long queue, which thus stays bounded however fast entries arrive."""
 
@@ -88,7 +95,7 @@ class ApplyQueue:
         """Try again after a pause, unless the queue was cleared by then."""
         entries = self.entries
         await asyncio.sleep(seconds)
-        if self.paused and self.entries is entries:
+        if self.paused and self.entries is entries:  # `clear` replaces the list
             self.paused = False
             self.flush()
 
@@ -97,7 +104,7 @@ class ApplyQueue:
         self.entries, self.paused = [], False
 
     def detach(self) -> None:
-        """Let go of a dropped replica."""
+        """Drop the callbacks, which would keep a dropped replica alive in a reference cycle."""
         self._apply = lambda _: None
         self._applied = lambda _: None
         self._failed = lambda _: None

@@ -1,4 +1,9 @@
-"""What all replicas of a node share, and the events that they emit."""
+"""What all replicas of a node share, and the events that they emit.
+
+Each `HostedReplica` (`hosted.py`) gets the node's one `ReplicaContext`, and calls `ReplicaEvents`, which
+`storagenode/events.py` implements. A *locked* replica lacks its table's encryption keys, so it stores committed entries
+unapplied (*deferred*) and serves nothing. A *sealed* replica was closed by its partition's split.
+"""
 
 from __future__ import annotations
 
@@ -31,7 +36,7 @@ from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.store import SCHEMA, Store
 
 Hosted = TypeVar("Hosted", contravariant=True)
-"""The class of the replicas, which depends on this module."""
+"""Stands for `HostedReplica`, which cannot be imported here because it imports this module."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -47,11 +52,14 @@ class ReplicaContext:
     space: DiskSpace
     meters: Meters
     stale_reads: StaleReads
+    """Makes reads lag while a user injects that fault."""
     keys: NodeKeys
     plain: PlainData
+    """Tracks whether the disk may hold unencrypted items."""
     guard: DowngradeGuard
+    """Marks the data folder so that releases without encryption refuse to start on it."""
     touched: set[int]
-    """`ReplicaDirectory.touched`."""
+    """The partitions with recent events, for periodic jobs. It is the same set as `ReplicaDirectory.touched`."""
     health_file: HealthFile
     vitals: NodeVitals
     lazy_partitions: bool = False
@@ -65,14 +73,20 @@ class ReplicaContext:
         return self.space.short or self.flusher.short_of_space or self.log.size > self.space.log_bound
 
     def cipher(self, keys: TableKeys) -> TableCipher | None:
-        """As `NodeKeys.cipher`. A replica asks as soon as it knows of keys, before its store has an encrypted row."""
+        """Return the cipher of these keys, or None while they are unavailable.
+
+        This also sets `guard`: a replica asks as soon as it knows of keys, before its store has an encrypted row.
+        """
         self.guard.set()
         return self.keys.cipher(keys)
 
     def machine(
         self, store: Store, parent: PartitionMachine | None = None, ids: IdReader | None = None
     ) -> PartitionMachine:
-        """A state machine over `store`, with the node's settings. It is a locked one if the store needs that."""
+        """Return a state machine over `store`: a locked one if its keys are missing or it has deferred entries.
+
+        `parent` or `ids` supplies the ids of recent writes, which are slow to load from the store.
+        """
         if (row := store.row(layout.ENCRYPTION_KEY)) is not None:
             store.keys.learn_stored(row)
         elif (schema := store.meta(SCHEMA)) is not None:
@@ -112,7 +126,7 @@ class ReplicaEvents(Protocol[Hosted]):
         ...
 
     def changed(self, hosted: Hosted) -> None:
-        """There may be news for the readers of the partition's change rows."""
+        """There may be news for the indexes, regions and others that follow the partition's writes."""
         ...
 
     def sealed(self, hosted: Hosted) -> None:

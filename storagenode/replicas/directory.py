@@ -31,15 +31,16 @@ class ReplicaDirectory:
         return self.changing.get(partition) == replica or (hosted is not None and hosted.replica.replica == replica)
 
     def watchlist(self, keeps: Callable[[HostedReplica], object]) -> Callable[[], list[HostedReplica]]:
-        """For periodic work that must not cost anything for idle replicas.
+        """Return a function that lists the replicas which a periodic job should visit, so that idle ones cost nothing.
 
-        Returns a function that lists the replicas that were touched since its last call, or passed `keeps` then.
+        Its first call lists all. Later ones list those that were touched since the last call, or passed `keeps` then.
         """
         self._watchlists.append(listed := set(self.open))
 
         def read() -> list[HostedReplica]:
-            for each in self._watchlists:
-                each |= self.open.keys() & self.touched
+            # All watchlists share `touched`, so pass it on to each of them before clearing it.
+            for watchlist in self._watchlists:
+                watchlist |= self.open.keys() & self.touched
             self.touched.clear()
             found = [self.open[partition] for partition in sorted(listed) if partition in self.open]
             listed.clear()
@@ -49,7 +50,10 @@ class ReplicaDirectory:
         return read
 
     def notes(self) -> dict[int, Any]:
-        """A new dictionary by partition, whose entries go with their replicas. Add none for a dropped replica."""
+        """Return a new dictionary for the caller's own data by partition, from which `forget` removes dropped replicas.
+
+        Add no entry for a replica that is already dropped, since nothing would remove it.
+        """
         self._notes.append({})
         return self._notes[-1]
 

@@ -17,7 +17,7 @@ CHECK_SECONDS: Final = 0.5
 
 
 def shrink_caches(replicas: Iterable[Replica], bytes_max: int = CACHED_BYTES_MAX) -> None:
-    """If they hold too much, leave each an equal share. Entries that are not applied yet stay."""
+    """If the caches together exceed `bytes_max`, cut each to an equal share. Entries not yet applied stay."""
     holding = [replica for replica in replicas if replica.log.memory_bytes]
     if sum(replica.log.memory_bytes for replica in holding) > bytes_max:
         for replica in holding:
@@ -26,9 +26,9 @@ def shrink_caches(replicas: Iterable[Replica], bytes_max: int = CACHED_BYTES_MAX
 
 async def bound_caches(replicas: ReplicaDirectory, written_bytes: Callable[[], int]) -> None:
     """Shrink the caches until cancelled. Nothing is looked at until the log has grown by a part of the bound."""
-    checked_at = 0
+    written_at_check = 0
     while True:
         await asyncio.sleep(CHECK_SECONDS)
-        if written_bytes() - checked_at >= CACHED_BYTES_MAX // 8:
-            checked_at = written_bytes()
+        if written_bytes() - written_at_check >= CACHED_BYTES_MAX // 8:
+            written_at_check = written_bytes()
             shrink_caches(hosted.replica for hosted in replicas)

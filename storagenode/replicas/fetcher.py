@@ -1,4 +1,9 @@
-"""Reads old entries from the log for a follower that is far behind."""
+"""Reads old entries from the log for a follower that is far behind.
+
+A leader keeps only recent entries in memory. For older ones, its Raft core gives the link to the follower's node a
+`Fetch`, which the link passes here. The core turns the entries into an Append, and the link sends that on its *bulk
+lane*, a separate stream that does not delay new writes.
+"""
 
 from __future__ import annotations
 
@@ -21,7 +26,7 @@ _log = logging.getLogger(__name__)
 
 
 class EntryFetcher:
-    """Hands the entries to the link's bulk lane."""
+    """Runs these reads in the background, for all leaders of a node."""
 
     def __init__(self, tasks: Tasks, reader: EntryReader, damaged_segments: DamagedSegments) -> None:
         self._tasks = tasks
@@ -37,7 +42,9 @@ class EntryFetcher:
             entries = await self._reader.read(hosted.partition_id, fetch.first_position, fetch.max_bytes)
             trimmed = False
         except LogTrimmed:
-            entries, trimmed = (), True  # the core knows of the trim by now and sends its lowest Append
+            # The core knows of the trim by now, and sends an Append from where its log begins. A follower that rejects
+            # it asks for a snapshot.
+            entries, trimmed = (), True
         except LogError as error:
             if isinstance(error, LogCorrupt):
                 self._damaged_segments.add(error)
@@ -45,8 +52,9 @@ class EntryFetcher:
             else:
                 _log.error("entries for a follower cannot be read: %s", error)
             entries, trimmed = (), False
+        # Report even a failed read, since the core and the link send this follower nothing until then.
         link.fetched(hosted, hosted.replica.sending.fetched(fetch.peer, entries))
         if not (entries or trimmed):
-            await asyncio.sleep(READ_AGAIN_SECONDS)  # nothing else may ever wake the follower's lane
+            await asyncio.sleep(READ_AGAIN_SECONDS)  # then retry below, since no other event may ever do so
         if hosted.replica.has_append_for(fetch.peer):
             link.wake(hosted, fetch.peer)

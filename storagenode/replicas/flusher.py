@@ -173,7 +173,7 @@ class Flusher:
         while left > 0:  # one batch, unless more waits than a batch may hold
             batch = self._log.take()
             self._started_at = began = self._clock.boottime()
-            if self._attester.has_heard_votes:
+            if self._attester.has_heard_votes:  # after a vote, the peers' flush counts must become durable too
                 await asyncio.gather(self._write(batch), self._attester.save_votes())
             else:
                 await self._write(batch)

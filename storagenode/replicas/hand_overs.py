@@ -1,4 +1,9 @@
-"""Chooses the successor of a leader, and starts the hand-over."""
+"""Chooses the successor of a leader, and starts the hand-over.
+
+A *hand-over* is Raft's leadership transfer. A node uses it before it stops, when it is *impaired* (it runs, but badly),
+when a replica cannot serve, and when the catalog prefers another leader. The possible `successors` are the voters that
+store items. `peers.lacks_state` says that one had no usable store when it last answered an append.
+"""
 
 from __future__ import annotations
 
@@ -13,7 +18,7 @@ from trizone.storagenode.replicas.peers import Peers
 
 
 class HandOvers:
-    """Avoids impaired nodes."""
+    """Starts the hand-overs of a node's leaders, preferring healthy nodes."""
 
     def __init__(self, clock: Clock, peers: Peers, topology: Callable[[], Topology], timing: Timing) -> None:
         self._timing = timing
@@ -29,7 +34,10 @@ class HandOvers:
         return {voter for voter in others if self._peers.last_heard(hosted.node_of(voter)) > since}
 
     def to_any(self, hosted: HostedReplica, avoiding: frozenset[int] = frozenset()) -> int:
-        """Hand over to the replica that answered most recently. Returns its id, or 0 if there is none."""
+        """Hand over to the best successor that is not in `avoiding`. Return its id, or 0 if there is none.
+
+        In this order, the best one can serve, has disk space, is on a fit node, and has answered most recently.
+        """
         avoided = avoiding.union(hosted.replica.sending.installing_peers)
         heard = {
             voter: self._peers.last_heard(hosted.node_of(voter))
@@ -51,7 +59,10 @@ class HandOvers:
         return others[0]
 
     def to_intact(self, hosted: HostedReplica, heard_within: float, avoiding: frozenset[int] = frozenset()) -> None:
-        """Hand over to a live replica that can serve. Without one, ask all again, as only appends bring such news."""
+        """Hand over to a replica that can serve, and has answered in the last `heard_within` seconds.
+
+        Without one, send each an empty append (`not_followed`), since only its reply shows that it has recovered.
+        """
         replica, since = hosted.replica, self._clock.boottime() - heard_within
         if replica.role != "leader" or replica.handing_over or hosted.dropped:
             return
@@ -71,11 +82,11 @@ class HandOvers:
             hosted.perform(hosted.replica.elections.hand_over(to, self._clock.boottime()))
 
     def preferred(self, partition: int) -> int:
-        """The replica that should lead, as the catalog says, unless its node is unfit; 0: any."""
+        """Return the id of the catalog's preferred leader, or 0 if there is none or its node is unfit."""
         found = self._topology().partition(partition)
         if found is None:
             return 0
-        may_be_unfit = self._peers.short_nodes or self._peers.vitals.of_peers
+        may_be_unfit = self._peers.short_nodes or self._peers.vitals.of_peers  # usually empty: skip the look-up
         place = found.replica(found.preferred_leader) if may_be_unfit else None
         return 0 if place is not None and self._is_unfit(place.node) else found.preferred_leader
 

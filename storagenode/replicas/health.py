@@ -6,6 +6,9 @@
                          └───► stranded ──Rebuilt
 
 Health concerns the store. A replica logs and votes in every state, because its log decides that.
+
+A repair rebuilds the store from a *source*: the replica's own snapshot and log, or a peer's snapshot. `HostedReplica`
+passes each event to `step`. A log entry is named by its *epoch* (Raft term) and its *position* (index).
 """
 
 from __future__ import annotations
@@ -47,11 +50,12 @@ class Damage(StrEnum):
 
 LOG_FAULTS: Final = frozenset((Damage.LOG, Damage.LOG_READ))
 _SPARE_OTHER_ROWS: Final = frozenset((Damage.ROW, Damage.SNAPSHOT))
+"""The faults after which the rows that pass their checksums can still be trusted."""
 _WHOLE: Final = HealthState.WHOLE
 
 
 class ReplicaHealth(msgspec.Struct, frozen=True, omit_defaults=True):
-    """`reason` describes the first fault, and `blocking_reason` what the repair waits for."""
+    """One replica's health. `reason` describes the first fault, and `blocking_reason` what the repair waits for."""
 
     state: HealthState = HealthState.WHOLE
     faults: frozenset[Damage] = frozenset()
@@ -94,7 +98,10 @@ class ReplicaHealth(msgspec.Struct, frozen=True, omit_defaults=True):
 
     @property
     def may_take_snapshots(self) -> bool:
-        """A stranded replica has no better copy to lose, and would otherwise keep its node's log from being trimmed."""
+        """Whether a new snapshot may replace the last: if the rows are intact, or no better copy is left to lose.
+
+        Without snapshots, a stranded replica would keep its node's log from being trimmed.
+        """
         return self.has_intact_rows or (self.state is HealthState.STRANDED and self.snapshot_is_useless)
 
 
@@ -139,6 +146,7 @@ Event: TypeAlias = Found | Blocked | NoSource | Rebuilt | Reached
 def step(health: ReplicaHealth, event: Event) -> ReplicaHealth:
     """The health after an event. An event that does not apply to the state changes nothing."""
     match event:
+        # A bad snapshot alone needs no repair, because an intact store can take another.
         case Found(fault, reason, covers) if health.is_damaged or fault is not Damage.SNAPSHOT:
             return replace(
                 health,
@@ -168,4 +176,4 @@ def after_restart(saved: ReplicaHealth, replay_to: tuple[int, int] | None) -> Re
     target = max(saved.replay_to, replay_to or (0, 0))
     if faults := saved.faults - LOG_FAULTS:
         return ReplicaHealth(saved.state, faults, saved.reason, replay_to=target)
-    return ReplicaHealth(HealthState.REPLAYING, replay_to=target) if any(target) else WHOLE
+    return ReplicaHealth(HealthState.REPLAYING, replay_to=target) if any(target) else WHOLE  # (0, 0): no replay

@@ -4,6 +4,10 @@ The core (`Replica`) and the state machine (`PartitionMachine`) only decide. Thi
 performs the core's `Effects` in the prescribed order. An epoch is Raft's term, and a position is its log index.
 
 A write is added to `payloads`, proposed, and answered when it commits. The store usually applies it a little later.
+
+A *log replica* votes but stores no items. A split *seals* (closes) a partition and passes its keys to two *children*.
+*Readers* are the indexes, streams, other regions and archive that follow its changes. `health` is `WHOLE` unless the
+store is damaged or being rebuilt.
 """
 
 from __future__ import annotations
@@ -78,7 +82,7 @@ class HostedReplica:
         self.has_failed_sync = False
         """Whether the store was closed after a failed sync. The node stops, and its next start rebuilds the store."""
         self.unverified_copies: WeakSet[object] = WeakSet()
-        """Readers that have copied from the store and have yet to verify it. A copy must not replace its file."""
+        """Jobs that have read the store and have yet to verify it. Until then, no compaction may replace its file."""
         self.store_state = StoreState()
         self.led_epoch = 0  # the last epoch in which it led
         self.steps = 0
@@ -235,7 +239,7 @@ class HostedReplica:
     def drop(self) -> None:
         """Drop the replica. It stops answering and sending."""
         self.dropped = True
-        self._context.health_file.note(self.replica.replica, WHOLE)
+        self._context.health_file.note(self.replica.replica, WHOLE)  # removes its entry from the file
         now = self._context.clock.boottime()
         self.perform(self.replica.elections.step_down(now))
         self.perform(self.replica.elections.leader_gone(self.replica.epoch, now))
@@ -272,7 +276,10 @@ class HostedReplica:
             self.events.install(self, message.sender)
 
     def _needs_state_of(self, candidate: VoteRequest) -> bool:
-        """Whether neither can win: this replica lacks its state, and the candidate lacks entries of this log."""
+        """Return whether to fetch the candidate's snapshot, because otherwise neither of the two can become leader.
+
+        That is so if this replica lacks its state, and the candidate lacks entries of this log.
+        """
         replica, log = self.replica, self.replica.log
         return (
             replica.lacks_state
@@ -309,12 +316,13 @@ class HostedReplica:
             return
         if effects.save is not None:
             context.log.append_hard_state(self.partition_id, effects.save)
-        if (covered := effects.covered) is not None:
+        if (covered := effects.covered) is not None:  # a snapshot was installed; with `restarts`, it replaces the log
             log = context.log.restart_partition if covered.restarts else context.log.append_snapshot
             log(self.partition_id, covered.epoch, covered.position)
             if covered.restarts and covered.membership.voters:
                 context.log.append_membership(self.partition_id, covered.position, covered.membership.encode())
         if effects.append:
+            # Record that the disk holds unencrypted or encrypted items before any of them is written.
             if context.plain.is_watched and any(map(may_show_items, effects.append)):
                 context.plain.found()
             if not context.guard.is_set and any(map(is_encrypted, effects.append)):
@@ -383,7 +391,7 @@ class HostedReplica:
             is_awaited = self.partition.readers.are_urgent or bool(self.watchers)
             soon = self.replica.role == "leader" and (is_awaited or not self.serving)
             soon |= self._context.stale_reads.active  # an injected lag counts from the apply
-            if self.partition.observers and not soon:  # its children are prepared
+            if self.partition.observers and not soon:  # it is being copied, perhaps for a split that awaits its seal
                 soon = any(is_seal(entry.payload) for entry in entries)
             self.events.apply_later(self, soon=soon)
 
@@ -412,7 +420,7 @@ class HostedReplica:
         self.steps += 1
         self.answers.release_up_to(position)
         if self.health is not WHOLE:
-            self.set_health(self.health)
+            self.set_health(self.health)  # ends a replay that has now reached its end
         self.perform(self.replica.applied_to(position))
         if self.partition.split is not None or (self.locked and committed_seal(self.partition) is not None):
             self.events.sealed(self)
@@ -451,7 +459,7 @@ class HostedReplica:
 
     @property
     def is_lazy(self) -> bool:
-        """Whether this is the one replica of a lazy partition, which no follower has joined yet."""
+        """Whether this is the one replica of a partition that a test cluster has not given followers yet."""
         return self._context.lazy_partitions and len(self.replica.membership.members) == 1
 
     @property

@@ -260,7 +260,7 @@ class PeerLink:
         self._transport = transport
         self._live = AppendLane(self, self._collect_live)
         self._bulk = AppendLane(self, self._collect_bulk)
-        self._control = AppendLane(self, list, CONTROL_METHOD)
+        self._control = AppendLane(self, list, CONTROL_METHOD)  # `list` collects nothing: it carries no appends
         self._needs_control = asyncio.Event()
         self._queued: dict[HostedReplica, int] = {}  # leaders with something to send, and their follower's id
         self._unanswered: dict[int, tuple[int, int]] = {}  # appends that got no reply, in the form of `_carried`
@@ -322,6 +322,7 @@ class PeerLink:
         beat = self.beats.beat(now)
         vitals = self._vitals.own
         if not beat.enrolled and not self._last_beat_had_leaders and vitals is None:
+            # Nothing here leads a replica on that node, the last beat has said so, and there is no health data to send.
             self.unanswered_since = None
             return
         self._last_beat_had_leaders = bool(beat.enrolled)
@@ -351,7 +352,7 @@ class PeerLink:
         while self._queued and room > 0 and len(appends) < PARTITIONS_PER_TURN:
             hosted = next(iter(self._queued))
             peer = self._queued.pop(hosted)
-            if hosted.dropped:  # it sends nothing, and asking it would renew the cycles that `release_parts` broke
+            if hosted.dropped:  # it sends nothing, and asking it would renew reference cycles that its drop broke
                 continue
             outgoing = hosted.replica.sending.append_for(peer, room)
             if isinstance(outgoing, Fetch):

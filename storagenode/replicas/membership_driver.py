@@ -1,4 +1,12 @@
-"""Drives the membership of each partition led here toward the catalog's record, one step at a time."""
+"""Drives the membership of each partition led here toward the catalog's record, one step at a time.
+
+Auto-admin writes the replicas that a partition should have into its catalog *record*. Its *membership* is what its Raft
+log says that it has. `membership_steps.py` chooses the next step, such as adding a *learner* (a member without a vote)
+or a *hand-over* (a leadership transfer), and this module carries it out.
+
+Nothing changes during a split, which *seals* (closes) a partition and passes its rows to two children. A *locked*
+replica lacks its encryption keys, so it stores its entries unapplied (*deferred*).
+"""
 
 from __future__ import annotations
 
@@ -47,7 +55,7 @@ class MembershipDriver:
 
     async def run(self) -> None:
         """Take steps until cancelled."""
-        calm_until, seen = 0.0, (0, 0, 0)
+        calm_until, seen = 0.0, (0, 0, 0)  # no scan before that time, unless the catalog changes or an election is won
         while True:
             await asyncio.sleep(CHECK_INTERVAL_S)
             now, topology = self._clock.boottime(), self._topology()
@@ -73,10 +81,13 @@ class MembershipDriver:
         if self._settled.get(hosted.partition_id) == (record.version, replica.membership.version):
             return True
         # The voters of a sealed partition hold the only durable state of its children, until those have snapshots.
-        splits = hosted.held is not None or (hosted.partition.split is not None and not hosted.children_durable)
+        # `held` is set while the seal is being proposed, and `split` once it is applied.
+        is_splitting = hosted.held is not None or (hosted.partition.split is not None and not hosted.children_durable)
         if hosted.locked:  # a seal may be among its deferred or uncommitted entries
-            splits |= bool(record.split or committed_seal(hosted.partition)) or record.state is PartitionState.SEALED
-        if splits or not replica.reconfiguration.may_change():
+            is_splitting |= (
+                bool(record.split or committed_seal(hosted.partition)) or record.state is PartitionState.SEALED
+            )
+        if is_splitting or not replica.reconfiguration.may_change():
             return False
         step = next_step(
             record,
@@ -116,7 +127,10 @@ class MembershipDriver:
         return hosted.locked if peer == hosted.replica.replica else self._peers.lacks_state(hosted, peer)
 
     def _ask_about_states(self, hosted: HostedReplica, now: float) -> None:
-        """While a learner that has caught up lacks its keys, send empty appends: only their answers bring news."""
+        """Send empty appends while a learner has caught up but cannot serve, as for lack of its encryption keys.
+
+        Only the reply to an append says whether a peer can serve, and an idle partition would send none.
+        """
         replica = hosted.replica
         if now - self._asked_at.get(hosted.partition_id, float("-inf")) < LEARNER_POLL_INTERVAL_S:
             return

@@ -1,5 +1,10 @@
 """Decides a leader's next membership change toward the catalog's record. Pure.
 
+The *record* lists the replicas that auto-admin wants, each as a *place* on a node. The *membership* is what the Raft
+log says. A replica joins as a *learner*, without a vote. Once it has caught up, `Promote` replaces the whole set of
+voters, by way of a *joint* membership of the old and the new set. A *log replica* (`log_only`) votes but stores no
+items, unlike a *full* one. `membership_driver.py` carries out the steps.
+
 Every decision starts from the newest record and the log, so a stale plan has no effect.
 """
 
@@ -59,7 +64,7 @@ def is_settled(record: Partition, membership: Membership) -> bool:
 
 
 def next_step(record: Partition, membership: Membership, progress: CatchUpStatus) -> Step | None:
-    """One step from a committed membership that is not joint; None: nothing to do, or something to wait for."""
+    """Return the next step from a committed membership that is not joint, or None if it is done or must wait."""
     wanted = {place.replica: place for place in record.wanted_voters}
     if record.state is PartitionState.DROPPED or not wanted:
         return None
@@ -73,18 +78,18 @@ def next_step(record: Partition, membership: Membership, progress: CatchUpStatus
     if set(wanted) == set(membership.voters) or any(membership.member(replica) is None for replica in wanted):
         return None
     if any(membership.is_log_only(replica) for replica in wanted) and all(place.log_only for place in wanted.values()):
-        return None
+        return None  # no voter would have the items
     if not all(progress.is_ready(replica) for replica in wanted if replica not in membership.voters):
         return None
     joining_full = [each for each in wanted if each not in membership.voters and not membership.is_log_only(each)]
     leaving = [each for each in membership.full_voters if each not in wanted]
     if any(map(progress.lacks_state, joining_full)) and any(map(progress.can_serve, leaving)):
-        return None  # after three such moves, no replica could serve
+        return None  # never trade a replica that serves for one that cannot: after three such moves, none could
     return _towards(tuple(wanted), membership, progress)
 
 
 def _towards(voters: tuple[int, ...], membership: Membership, progress: CatchUpStatus) -> Step:
-    """The next step toward these voters. One of them takes over as leader if it can."""
+    """Return the next step toward these voters. A leader that is not among them first hands over, if it can."""
     if progress.leader not in voters:
         ready = [replica for replica in membership.full_voters if replica in voters and progress.is_ready(replica)]
         if successors := list(filter(progress.can_serve, ready)):
@@ -94,7 +99,7 @@ def _towards(voters: tuple[int, ...], membership: Membership, progress: CatchUpS
 
 
 def _without_unknown(record: Partition, membership: Membership) -> list[int] | None:
-    """The voters without one that the record omits and whose node should hold a different replica.
+    """Return the voters that stay after removing one which the record omits, and whose node a wanted replica needs.
 
     Auto-admin abandoned that replica before learning that it votes, and it blocks all further steps. Returns None if
     there is no such voter or only log replicas would remain.

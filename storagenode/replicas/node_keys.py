@@ -1,4 +1,8 @@
-"""What a node's replicas see of its key ring."""
+"""Gives a node's replicas the ciphers of encrypted tables, or the reason why there is none.
+
+`TableKeys` are a table's encryption keys as the catalog stores them. The *key ring* has the key service decrypt them,
+and caches the result. That service may be unreachable, or may *refuse* a key, as when its owner has disabled it.
+"""
 
 from __future__ import annotations
 
@@ -14,18 +18,22 @@ NO_SERVICE: Final = "The table is encrypted, and a storage node has neither encr
 
 
 class NodeKeys:
-    """`ring` is None without a key service. Recovery runs outside the event loop, so it is asked only once `active`."""
+    """A node's access to its key ring, which is None without a key service.
+
+    The ring needs the event loop, but a starting node recovers its replicas in a thread. So all keys count as missing
+    until `StorageNode.run` sets `active`.
+    """
 
     def __init__(self, ring: KeyRing | None) -> None:
         self.ring = ring
         self.active = False
 
     def cipher(self, keys: TableKeys) -> TableCipher | None:
-        """The cipher of keys that are in memory and not refused. Others are fetched in the background."""
+        """Return the cipher, or None if the keys are refused or missing. Missing ones are fetched in the background."""
         return self.ring.cipher(keys) if self.ring is not None and self.active and not self.refusal(keys) else None
 
     def refusal(self, keys: TableKeys) -> str | None:
-        """DynamoDB's message, while the key service refuses these keys."""
+        """Return DynamoDB's error message while the key service refuses these keys, and otherwise None."""
         return self.ring.refusal(keys) if self.ring is not None and self.active else None
 
     def why_missing(self, keys: TableKeys) -> tuple[Refusal.Reason, str]:

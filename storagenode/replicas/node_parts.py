@@ -29,11 +29,11 @@ from trizone.storagenode.storage.store import Stores
 
 @dataclass(frozen=True, slots=True)
 class NodeParts:
-    """A constructor keeps the parts that it needs, not the whole."""
+    """The bundle that `StorageNode` passes to the constructors of higher layers. Each keeps only the parts it needs."""
 
     settings: StorageNodeSettings
     identity: Identity
-    topology: Callable[[], Topology]
+    topology: Callable[[], Topology]  # returns the node's newest catalog of tables, partitions and nodes
     clock: Clock
     tasks: Tasks
     transport: Transport
@@ -47,8 +47,8 @@ class NodeParts:
     damaged_segments: DamagedSegments
     replicas: ReplicaDirectory
     peers: Peers
-    hand_overs: HandOvers
-    keys: NodeKeys
-    plain: PlainData
-    guard: DowngradeGuard
-    replacer: Replacer
+    hand_overs: HandOvers  # transfers leadership
+    keys: NodeKeys  # the tables' encryption keys
+    plain: PlainData  # whether the disk may hold unencrypted items
+    guard: DowngradeGuard  # keeps older releases away from encrypted data
+    replacer: Replacer  # swaps a replica's store for a new one

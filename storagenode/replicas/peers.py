@@ -102,7 +102,8 @@ class InboundBatch:
 class Peers:
     """The nodes with which this one has shared a partition since its start. Others cost no connection and no CPU.
 
-    `leads` and `follows` hold the heartbeat state that replicas read.
+    `leads` and `follows` hold the heartbeat state that replicas read, by node: `leads` for the beats that this node
+    sends as a leader, and `follows` for those that it receives.
     """
 
     def __init__(
@@ -424,7 +425,8 @@ class Peers:
     def opened(self, hosted: HostedReplica) -> None:
         """Deliver the messages that arrived before this replica was opened.
 
-        If it missed the entries of its first leader, its vote asks for them, a beat sooner than the leader would ask.
+        If it missed the entries of its first leader, it sends that leader an unrequested vote. The leader then resends
+        them (`_resend_to_initial_voter`), a beat sooner than it otherwise would.
         """
         for message in self._early_votes.pop(hosted.partition_id, ()):
             self._step_vote(hosted, message)

@@ -2,6 +2,16 @@
 
 Absence from the catalog never drops a replica. That takes an order that names the partition, replica and membership
 version, and the store goes to the trash first. The lazy partitions of a single process are the one exception.
+
+The start calls `recover` for each replica in the log, and catalog updates call `follow`. Terms used here:
+
+- A *place* is the catalog's record of a replica on a node. A partition's *founders* are its first voters.
+- A *lazy* partition, in a test cluster, has a single founder, which opens only at the first request.
+- A *log replica* (`log_only`) votes but stores no items, unlike a *full* one.
+- A split *seals* (closes) a *parent* partition, whose replicas then open its two *children* with `open_child`.
+- A new store may *begin* in memory (`stores.begin`); `young` moves it to the disk later.
+
+`_changing` has the partitions that are being opened or dropped. Further orders for them wait until `_changed`.
 """
 
 from __future__ import annotations
@@ -86,8 +96,10 @@ class Replicas:
         before_drop: Callable[[], Awaitable[object]],
         restorable_bytes: int,
     ) -> None:
-        """`before_drop` is awaited before a replica is dropped. `recover` restores stores of
-        `restorable_bytes` in all, and leaves the others to `upkeep.restoring`."""
+        """`before_drop` waits until the catalog, with its order to drop a replica, is saved on this node.
+
+        `recover` restores stores of `restorable_bytes` in all, and leaves the others to `upkeep.restoring`.
+        """
         self._directory = parts.replicas
         self._context = context
         self._events = events
@@ -108,7 +120,10 @@ class Replicas:
     # --- from disk ---
 
     def recover(self, found: RecoveredReplica, topology: Topology, doubt_seconds: float) -> None:
-        """Recover one replica, whose votes are doubtful for that long. Blocks."""
+        """Host a replica that was found in the log. Blocks.
+
+        For `doubt_seconds`, its vote counts only in a unanimous election, since the disk may have lost writes.
+        """
         summary = log_summary(found)
         membership = founding_membership(found)
         place = topology.partition(found.partition)
@@ -120,13 +135,14 @@ class Replicas:
         if log_only:
             self._add(found.partition, found.replica, place, origin, MemoryStore())
         else:
-            # It is not listed yet, or its parent still is.
+            # It may be the child of a recent split: the catalog does not list it yet, or still lists its parent.
             is_young = place is None or topology.partition(place.parent) is not None
             self._recover_full(found, place, origin, is_young=is_young)
 
     def _recover_full(
         self, found: RecoveredReplica, place: Partition | None, origin: InitialState, *, is_young: bool
     ) -> None:
+        """Host a full replica with the first of these that is readable: its store, its snapshot, or an empty store."""
         ids = found.partition, found.replica
         health = self._context.health_file.saved.get(found.replica, WHOLE)
         is_splitting = is_young or place is None or place.split is not None or bool(place.children)
@@ -136,7 +152,7 @@ class Replicas:
         )
         store, plan = start()
         while (hosted := self._add_if_readable(found, place, origin, store)) is None:
-            if plan.restored is None:
+            if plan.restored is None:  # the damaged store is set aside, so a new plan may use the snapshot
                 store, plan = start()
             else:
                 health = step(health, Found(Damage.DIVERGED, "its snapshot has damaged rows"))
@@ -240,7 +256,10 @@ class Replicas:
             self.follow(latest, self._topology())
 
     def _is_to_open(self, partition: Partition, place: ReplicaPlace) -> bool:
-        """A child's founder is left to the parent's replica here, unless that replica will never open it."""
+        """Return whether `follow` should open this replica.
+
+        A child's founder is left to the parent's replica here, unless that replica will never open it.
+        """
         if partition.state is PartitionState.DROPPED:
             return False
         if not partition.parent or place.replica not in partition.founders:
@@ -296,6 +315,10 @@ class Replicas:
             raise
 
     async def _open(self, partition: Partition, place: ReplicaPlace) -> None:
+        """Create a replica's store, log its first records durably, host it, and let it lead or campaign if it should.
+
+        `store` stays None if it is to begin in memory, which happens only after the flush.
+        """
         await self._opening.take()
         founds = place.replica in partition.founders and not partition.parent  # a child never begins empty
         store: Store | None = MemoryStore() if place.log_only else None
@@ -316,7 +339,9 @@ class Replicas:
         if (table := topology.table(partition.table)) is not None:
             hosted.want_schema(table)
         self._peers.opened(hosted)
-        # A recovered partition may have had a leader. So may this one, until the roll call rules out an older disk.
+        # Founders that begin with a vote for a first leader (a nonzero epoch) skip the election, but only if nobody can
+        # have led before: the table is still being created, and this node no longer waits for its peers to confirm
+        # that its disk is no older copy (`admits`). `lead_first_epoch` does nothing on the other founders.
         if origin.hard_state.epoch and is_being_created(partition, topology) and self._peers.admits(hosted):
             hosted.perform(hosted.replica.elections.lead_first_epoch(FIRST_EPOCH, self._context.clock.boottime()))
         elif founds and partition.preferred_leader in (0, place.replica):
@@ -335,7 +360,7 @@ class Replicas:
         return InitialState(membership, hard_state, LogSummary(), is_new=True, log_only=place.log_only)
 
     def _may_begin_in_memory(self, partition: int, replica: int) -> bool:
-        """Otherwise `_opened` waits for space, or checks what an earlier run has left."""
+        """Return whether the disk has space, and no trace of an earlier store. `_opened` handles the other cases."""
         stores, context = self._stores, self._context
         context.space.measure(log_is_short=context.flusher.short_of_space)
         return not (context.short_of_space or stores.has_begun(partition, replica) or stores.exists(partition, replica))
@@ -391,7 +416,10 @@ class Replicas:
         self._changed(hosted.partition_id)
 
     def _forget(self, hosted: HostedReplica) -> None:
-        """Also end its reference cycles: a node rarely collects old garbage, and never what it had at its start."""
+        """Remove what the node remembers of a dropped replica, and break its reference cycles.
+
+        A node rarely collects old garbage, and never what it had at its start.
+        """
         self._directory.forget(hosted.partition_id)
         self._snapshots.forget(hosted.partition_id, hosted.replica.replica)
         self._context.stale_reads.forget(hosted.store)
@@ -399,7 +427,7 @@ class Replicas:
         hosted.replica.release_parts()
 
     async def _drop_unlisted_children(self, parent: HostedReplica) -> None:
-        """If a table is deleted before auto-admin hears of a split, no order will ever name the children."""
+        """Drop the children of a split if the table was deleted before auto-admin heard of it: no order names them."""
         record = self._topology().partition(parent.partition_id)
         if record is None or record.state is not PartitionState.DROPPED or record.children:
             return

@@ -1,4 +1,9 @@
-"""What this node and its peers say about their own health. `storagenode/impairment/` measures and judges it."""
+"""What this node and its peers say about their own health. `storagenode/impairment/` measures and judges it.
+
+*Vitals* are measurements such as the duration of a disk flush. A node that suspects itself of being slow adds its own
+to its heartbeats (*beats*), and asks its peers for theirs to compare. Beats also say whether the sender serves clients,
+so that background work on its peers can yield. An *examination* is the node's periodic check of itself.
+"""
 
 from __future__ import annotations
 
@@ -13,7 +18,7 @@ CLIENTS_KEPT: Final = 2
 
 
 class NodeVitals:
-    """Beats and their replies carry `own`, and fill `of_peers`."""
+    """The vitals that this node sends (`own`), and the latest that it has received (`of_peers`, by node id)."""
 
     def __init__(self) -> None:
         self.report = node_pb2.ImpairmentReport()
@@ -21,10 +26,10 @@ class NodeVitals:
         self.own: replication_pb2.Vitals | None = None
         """None while no node has a suspicion."""
         self.of_peers: dict[int, replication_pb2.Vitals] = {}
-        self._ages: dict[int, int] = {}
+        self._ages: dict[int, int] = {}  # by node: the examinations since its vitals came
         self.has_clients = False
         """Whether this node served clients at its last examination."""
-        self._clients_kept = 0
+        self._clients_kept = 0  # the examinations until `peers_have_clients` turns False
 
     def hear(self, frame: replication_pb2.PeerFrame) -> None:
         """Keep the vitals in a beat or its reply. If it has none, the sender is well."""

@@ -1,4 +1,8 @@
-"""Moves the stores of new partitions from memory to the disk, unless their table is gone by then."""
+"""Moves the stores of new partitions from memory to the disk, unless their table is gone by then.
+
+A new replica's store begins in memory, which makes short-lived tables cheap. Its writes are durable anyway, since they
+are in the node's log. `registry.py` calls `add` for each such replica.
+"""
 
 from __future__ import annotations
 
@@ -12,9 +16,12 @@ from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.space.disk_space import DiskSpace
 
 YOUNG_SECONDS: Final = 2.0
-"""Longer than most tests use a table. Until then a drop leaves no trash, and a restart applies the whole log."""
+"""How long a store stays in memory: longer than most tests use a table.
+
+Until then, dropping it leaves no files to delete, and a restart rebuilds it from the whole log.
+"""
 PAUSE_SECONDS: Final = 0.001
-"""Between two stores, each of which holds up the event loop for about as long."""
+"""The pause between two stores, each of which holds up the event loop for about as long."""
 
 
 class YoungStores:

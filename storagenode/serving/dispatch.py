@@ -2,6 +2,10 @@
 
 This is the entry point of all reads and writes on a storage node. Writes are not proposed to Raft one by one: a replica
 gathers the entries of all writes in a message, and `propose_gathered` then appends and sends them together.
+
+A *group* is a request that joins `count` writes of different clients, its *calls*. Any other request has a `count` of
+0. The backlog's queues are keyed by (partition, kind, whether it is *bulk*, that is, background work). A *lazy*
+partition exists only in test clusters, and opens at its first request.
 """
 
 from __future__ import annotations
@@ -112,6 +116,7 @@ class Dispatcher:
     def _open_or_answer(self, responder: Responder) -> HostedReplica | None:
         """Open the missing replica of a lazy partition, unless only its counts are wanted. Refuse other requests."""
         request, hosted = responder.request, None
+        # An empty `Statistics` request asks for the item counts, which are all 0 in an unused partition.
         wants_counts = request.HasField("statistics") and not request.statistics.ByteSize()
         if self._lazy is not None and wants_counts and self._lazy.is_unused(request.partition):
             responder.statistics(storage_pb2.StatisticsReply())

@@ -1,4 +1,11 @@
-"""Refuses the eventually consistent reads that another replica should answer."""
+"""Refuses the eventually consistent reads that another replica should answer.
+
+Any replica may answer such a read, but one that is cut off would return ever older data. A replica is *level* at some
+time if it has applied all that was committed by then, and *stale* once that was too long ago. A follower also refuses
+while its node is *impaired*, as by a slow disk; `vitals.report.reason` is then not empty.
+
+`reads.py` calls `refuses` only after `freshness.serves_until`, which caches a passed check.
+"""
 
 from __future__ import annotations
 
@@ -11,12 +18,15 @@ from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.node_parts import NodeParts
 
 STALE_AFTER_S: Final = 2.0
-"""Longer than an election, during which followers go on serving."""
+"""The least age at which a replica is stale: longer than an election, during which followers go on serving."""
 CHECK_INTERVAL_S: Final = 0.5
 
 
 class EventualReads:
-    """A router that finds no better replica asks again with `may_be_stale`, so the last running node still answers."""
+    """The check for all replicas of a node.
+
+    A router that finds no better replica asks again with `may_be_stale`, so the last running node still answers.
+    """
 
     def __init__(self, parts: NodeParts) -> None:
         self._clock = parts.clock
@@ -35,7 +45,7 @@ class EventualReads:
         if _is_exempt(responder.request) or not self._topology().enabled(Feature.IMPAIRED_NODES):
             return False
         refusal = hosted.refusal(common_pb2.Refusal.NOT_LEADER)
-        refusal.stale_at = replica.applied
+        refusal.stale_at = replica.applied  # the log position from which it would answer with `may_be_stale`
         responder.refuse(refusal)
         return True
 

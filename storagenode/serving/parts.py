@@ -36,6 +36,7 @@ def responder_for_part(calls: int, responder: Responder, defer: Defer) -> Respon
 
 
 def _first_of_group(calls: int, group: Responder, defer: Defer) -> Responder:
+    """Queue the group's calls after the first `calls`, and return a responder for those first ones."""
     if calls < group.count:
         defer(group.for_calls(calls, group.count - calls))
     return group.for_calls(0, calls if calls > 1 else 0)  # a lone call gets the reply of an ungrouped request
@@ -74,6 +75,7 @@ class _BatchPart(Responder):
         """Record this part's results: a `TransactReply` has several, and any other reply is that of one write."""
         outcome, total, results = self._outcome, len(self.request.writes.keys), [reply]
         if isinstance(reply, storage_pb2.TransactReply):
+            # Its brief form has only `old_sizes`, one for each write, instead of `results`.
             if (count := len(reply.results or reply.old_sizes)) >= total:  # this part is the whole batch
                 super().write(reply)
                 return

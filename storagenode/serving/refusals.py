@@ -26,6 +26,7 @@ def plan_mismatch(hosted: HostedReplica, request: storage_pb2.Request) -> common
     if refusal := range_refusal(request, hosted.keys, hosted.partition.split):
         refusal.leader_node = hosted.node_of(hosted.replica.leader)
         return refusal
+    # Epoch 0 accepts any. A locked replica lacks its encryption keys and so its schema, and says that below instead.
     if request.epoch and request.epoch != hosted.replica.epoch and not hosted.locked:
         return hosted.refusal(Refusal.STALE_EPOCH)
     schema = hosted.partition.schema
@@ -55,7 +56,7 @@ def refuse_damaged(hosted: HostedReplica, responder: Responder) -> None:
     """
     if hosted.health.state is HealthState.STRANDED and hosted.replica.leader in (0, hosted.replica.replica):
         failed = failure_of(corrupt())
-        failed.damaged = True  # for routers that know no reasons
+        failed.damaged = True  # for older routers, which do not read a failure's reason
         responder.write(failed)
     else:  # a router takes NOT_READY to mean that this replica leads
         responder.refuse(hosted.refusal(Refusal.NOT_READY if hosted.replica.role == "leader" else Refusal.NOT_LEADER))

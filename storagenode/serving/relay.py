@@ -1,6 +1,6 @@
 """Passes a stream of requests on to another node, for a caller whose own link to that node is broken.
 
-Messages stay unchanged, so operation ids and deadlines do. Each direction holds one message at a time, so the target's
+Messages stay unchanged, with their ids and deadlines. Each direction holds one message at a time, so the target's
 back-pressure reaches the caller. The onward stream is always direct, which rules out loops.
 """
 
@@ -32,7 +32,7 @@ class Relayed(NamedTuple):
 
 
 class Relay:
-    """`streams` has those that are being passed on."""
+    """A node's handler of Storage/Relay. `streams` has the callers' streams that are being passed on."""
 
     def __init__(self, parts: NodeParts) -> None:
         self.streams: dict[Stream, Relayed] = {}
@@ -62,7 +62,8 @@ class Relay:
 async def _join(caller: Stream, target: Stream, opening: bytes) -> None:
     """Tell the caller that the target has answered, and copy messages both ways until one direction ends.
 
-    No protocol here relies on a message arriving only once, so a repeat of the caller's `opening` message is dropped.
+    `opening` is the caller's first message, which named the target. Every protocol here must tolerate duplicate
+    messages, so a repeat of it is dropped: the target would take it for a batch of requests.
     """
     copies = []
     try:

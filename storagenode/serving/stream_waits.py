@@ -34,7 +34,11 @@ class _HeldRead:
 
 
 def finds_nothing(request: storage_pb2.ReadStream, reply: storage_pb2.StreamReply) -> bool:
-    """Return whether the shard is open, and has neither records nor a gap at the wanted position."""
+    """Return whether the shard is open, and has neither records nor a gap at the wanted position.
+
+    All numbers are log positions. `end` is 0 while the shard is open. No record lies beyond `applied`, and those up to
+    `trimmed` are gone, which is a gap for a request that names one of them.
+    """
     is_open = reply.known and not (reply.no_shard or reply.end)
     return is_open and reply.next_position > reply.applied and not 0 < request.position <= reply.trimmed
 

@@ -77,7 +77,9 @@ class WriteHandler:
         Returns True if it added an entry, which the caller must propose. Raises CorruptItem and StoreBroken.
         """
         request = responder.request
-        if not (hosted.replica.may_write() and self._clock.may_stamp()):
+        if not (
+            hosted.replica.may_write() and self._clock.may_stamp()
+        ):  # a write stores the time, which needs checking
             responder.refuse(hosted.not_serving())
             return False
         if self._pressure.limits_writes and (
@@ -100,8 +102,8 @@ class WriteHandler:
         if isinstance(decision, Repeat):
             self._tasks.essential(self._answer_retry(hosted, decision.position, decision.operation_id, responder))
             return False
-        # The reply needs no entry, as for a failed condition. If it rests on a write in flight, it waits for that
-        # commit.
+        # The reply needs no entry, as for a failed condition. If it rests on a write in flight, `after` is that
+        # write's log position, and the reply waits for its commit.
         if decision.after and hosted.answers.join(decision.after, responder, decision.reply):
             return False
         if hosted.holds_lease():  # nothing needs applying: the decision saw the writes in flight
@@ -118,7 +120,7 @@ class WriteHandler:
 
         If the write preceded a split, the entry is in the log of the ancestor partition that then owned the key.
         """
-        owner = hosted
+        owner = hosted  # a split's child has a `birth`, with the last position that is in its parent's log
         while (birth := owner.partition.lineage.birth) is not None and position <= birth.position:
             if (parent := self._find(birth.parent)) is None:
                 break

@@ -1,4 +1,9 @@
-"""Why a replica's store is replaced, and the rules that differ by cause. Pure."""
+"""Why a replica's store is replaced, and the rules that differ by cause. Pure.
+
+`replacer.py` builds a new store and *swaps* it in, following the `RULES` of its cause. The disk's *reserve* is the free
+space below which clients' growing writes are refused. The *ballast* is a file allocated in advance, which gives up its
+space for writes that must succeed. A split *seals* (closes) a *parent* partition and passes its rows to two *children*.
+"""
 
 from __future__ import annotations
 
@@ -18,7 +23,9 @@ class Cause(Enum):
     PEER = auto()
     """Another replica's snapshot is installed."""
     COMPACTION = auto()
+    """A file with much unused space is replaced by a compact copy."""
     ENCRYPTION = auto()
+    """An unencrypted store is replaced by an encrypted copy."""
     CHILD = auto()
     """A split's child gets its first state."""
     PARENT = auto()
@@ -40,9 +47,12 @@ class Resumption(Enum):
     """How the replica goes on with the new store."""
 
     SAME_ROWS = auto()
-    """It notices nothing. So the swap waits for feeds that have yet to verify what they read from the old file."""
+    """The rows are the same, so the replica just goes on.
+
+    A backfill or backup that read the old file would not notice either, so there is no swap until it has verified it.
+    """
     NEW_MACHINE = auto()
-    """It has other rows at the same position."""
+    """It gets a new state machine, because it has other rows at the same log position."""
     REPLAY = auto()
     """It applies its log from the new store's position."""
     INSTALL = auto()
@@ -50,7 +60,11 @@ class Resumption(Enum):
 
 
 class CauseRules(NamedTuple):
-    """`locks`: it waits for the node's other copies. `ballast`: on a full disk, the swap may use the ballast."""
+    """The rules of one cause.
+
+    With `locks`, it takes the lock under which a node copies one store at a time. With `ballast`, the swap may use the
+    ballast on a full disk.
+    """
 
     room: Room
     resumption: Resumption

@@ -1,4 +1,13 @@
-"""Owns the lock, the check for space, the last check, the swap and the clean-up of every replacement of a store."""
+"""Replaces a running replica's store with a newly built one, for a repair, a compaction, a split or a snapshot.
+
+The caller passes a `Replacement` to `Replacer.replace`. That takes the node's lock, checks for space, builds the store,
+checks that it is still wanted, *swaps* it in, resumes the replica, and deletes the store that is left over. The `RULES`
+in `causes.py` say how these steps differ by cause, and `hosted.store_state` tracks how far they have come.
+
+A peer's snapshot has one more step: it is *recorded* in the log before the swap, after which there is no way back. A
+`Restoration` owns the files of the store that is not in use: the new one before the swap, and the old one after it.
+*Operation ids* are what a state machine remembers of recent writes, to recognise their retries.
+"""
 
 from __future__ import annotations
 
@@ -35,7 +44,7 @@ class HalfReplaced(StoreBroken):
 
 @dataclass(frozen=True, slots=True)
 class Replacement:
-    """What a cause contributes."""
+    """A request to replace a store: why, how to build the new one, and whether it is still needed."""
 
     cause: Cause
     build: Callable[[], Awaitable[Staged | None]]
@@ -43,11 +52,11 @@ class Replacement:
     is_wanted: Callable[[], bool]
     """Asked before the build, and again before the swap."""
     size: int = 0
-    """The bytes that the build writes. A cause that writes them earlier has asked `has_room` then."""
+    """The bytes that the build writes. With 0, space is not checked here; the caller may have asked `has_room`."""
     catch_up: Callable[[Store], Awaitable[object]] | None = None
     """Applies to the new store what the replica has applied during the build."""
     manifest: Manifest | None = None
-    """Of a peer's snapshot."""
+    """The description of the peer's snapshot that is being installed. None for all other causes."""
     parent: PartitionMachine | None = None
     """The machine whose operation ids a child inherits."""
     on_resumed: Callable[[], object] = lambda: None
@@ -141,7 +150,7 @@ def _without_way_back(hosted: HostedReplica) -> Iterator[None]:
 
 
 def has_room(space: DiskSpace, cause: Cause, size: int, *, freed: int = 0) -> bool:
-    """Return whether this cause may write `size` bytes once `freed` are deleted. If not, the trash makes way."""
+    """Return whether this cause may write `size` bytes once `freed` are deleted. If not, have trash deleted."""
     room = RULES[cause].room
     if room is Room.UNCHECKED or space.request(size, keep_reserve=room is Room.ABOVE_RESERVE, freed=freed):
         return True
@@ -157,11 +166,17 @@ def swap_in(space: DiskSpace, cause: Cause, restoration: Restoration, store: Sto
 
 
 def _is_wanted(hosted: HostedReplica, replacement: Replacement) -> bool:
+    """Return whether the replacement may go on.
+
+    `unverified_copies` are jobs that have read the store and will check it for damage. After a silent swap they would
+    check the new file instead.
+    """
     would_hide_damage = RULES[replacement.cause].resumption is Resumption.SAME_ROWS and hosted.unverified_copies
     return not (hosted.dropped or would_hide_damage) and replacement.is_wanted()
 
 
 def _passes_last_check(hosted: HostedReplica, replacement: Replacement, new: Store) -> bool:
+    """Return whether the swap is still allowed and wanted, and the replica can go on from the new store's position."""
     if not (hosted.store_state.may_swap(replacement.cause) and _is_wanted(hosted, replacement)):
         return False
     if RULES[replacement.cause].resumption in (Resumption.SAME_ROWS, Resumption.NEW_MACHINE):

@@ -1,4 +1,8 @@
-"""Chooses where a replica gets its state. Pure."""
+"""Chooses where a replica gets its state. Pure.
+
+A replica's *state* is the content of its store as of some *position* in its log. A start, a repair and a snapshot fetch
+each fill in the `Offers` that they know of. The log *continues* a state if it still has all entries after it.
+"""
 
 from __future__ import annotations
 
@@ -15,20 +19,21 @@ class Local(Enum):
     LOG = auto()
     """An empty store, and the whole log."""
     PARENT = auto()
+    """The replica of the partition from which this one has just split."""
 
 
 class Offers(NamedTuple):
     """What is at hand, and is not known to be damaged. A position or a replica id of 0 stands for none."""
 
     first_position: int = 0
-    """Of the replica's log."""
+    """The first position left in the replica's log: 1 if nothing was trimmed."""
     store_position: int = 0
     snapshot_position: int = 0
     has_parent: bool = False
     leader: int = 0
     hears_leader: bool = True
     live_peer: int = 0
-    """A replica that has shown that it runs."""
+    """A replica that has shown that it runs. It comes before the leader while that is not heard."""
     peers: tuple[int, ...] = ()
 
 

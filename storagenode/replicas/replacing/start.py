@@ -1,4 +1,9 @@
-"""Opens the stores of a starting node, and executes their plans. All calls block."""
+"""Opens the stores of a starting node, and executes their plans. All calls block.
+
+After a power cut, a replica's store may be lost, or too old for its log to continue. `start_plan.py` compares the
+positions of the store, the snapshots and the log, and returns a *plan*: what to delete, and which snapshot to restore,
+now (`Cause.START`) or while the node serves. The registry calls `StoreStarter.start` for each replica that has items.
+"""
 
 from __future__ import annotations
 
@@ -28,7 +33,10 @@ class StoreStarter:
         self._budget_bytes = budget_bytes
 
     def start(self, found: RecoveredReplica, first_position: int, *, is_urgent: bool) -> tuple[Store, StartPlan]:
-        """Return a replica's store, and the plan that led to it. Raises LogBroken, StoreError, OSError."""
+        """Return a replica's store, and the plan that led to it. Raises LogBroken, StoreError, OSError.
+
+        `first_position` is where its log begins. With `is_urgent`, a restore happens now, whatever the budget.
+        """
         ids = found.partition, found.replica
         store = self.open(*ids)
         snapshots = tuple(self._folder.all(*ids))
@@ -69,12 +77,13 @@ class StoreStarter:
         self._stores.retire(partition, replica)
 
     def _restore(self, snapshot: Snapshot, store: Store) -> None:
+        """Give `store` the snapshot's contents. A damaged snapshot is deleted instead, and other errors are raised."""
         self._budget_bytes -= snapshot.manifest.store_bytes
         try:
             restoration = self._stores.restore(snapshot.partition, snapshot.replica)
             try:
                 for chunk in self._folder.chunks(snapshot):
-                    restoration.decode(chunk)()
+                    restoration.decode(chunk)()  # `decode` returns the function that writes the chunk
                 restoration.open()
                 swap_in(self._space, Cause.START, restoration, store)
             finally:

@@ -1,4 +1,10 @@
-"""Decides what a starting node does with one full replica's store and snapshots. Pure."""
+"""Decides what a starting node does with one full replica's store and snapshots. Pure.
+
+A *full* replica is one that stores items. Its store and each of its snapshots reflect the log up to some *position*, or
+0 if empty. One is usable only if the log *continues* it, that is, still has all later entries. A snapshot is the
+replica's `own`, or was downloaded from a peer; a download counts as *installed* only once the log records it.
+`start.py` executes the plan.
+"""
 
 from __future__ import annotations
 
@@ -14,8 +20,9 @@ class OnDisk(NamedTuple):
 
     first_position: int
     last_position: int
+    """The first and last position in the replica's log."""
     recorded_position: int
-    """Of the snapshot that the log records."""
+    """The position of the snapshot that the log records."""
     store_position: int
     snapshots: tuple[Snapshot, ...]
     """The newest comes last."""
@@ -25,7 +32,7 @@ class StartPlan(NamedTuple):
     """The steps, in their order."""
 
     beyond_log: int = 0
-    """A position that was applied, and that the log has lost. The node must then change nothing, and stop."""
+    """If not 0, an applied position that the log has lost. The node must then change nothing, and stop."""
     removed: tuple[Snapshot, ...] = ()
     """Downloads that were never installed."""
     discards_store: bool = False
@@ -43,7 +50,7 @@ def plan_start(found: OnDisk, budget_bytes: float) -> StartPlan:
     installed = [each for each in found.snapshots if each.is_installed(found.recorded_position)]
     removed = tuple(each for each in found.snapshots if each not in installed)
     offers = Offers(found.first_position, found.store_position, installed[-1].position if installed else 0)
-    if choose_sources(offers)[:1] != [Local.SNAPSHOT]:
+    if choose_sources(offers)[:1] != [Local.SNAPSHOT]:  # best first: the store is usable, or the snapshot is not
         return StartPlan(removed=removed)
     cause = Cause.START if installed[-1].manifest.store_bytes <= budget_bytes else Cause.POSTPONED
     return StartPlan(removed=removed, discards_store=found.store_position > 0, restored=installed[-1], cause=cause)

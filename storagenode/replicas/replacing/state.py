@@ -4,8 +4,13 @@
                        │                  ▲
                        └─record─► recorded┘ (swap)
 
-A replacement may end in any phase. One that takes no lock only swaps, and sends a build that it overtakes to cleaning.
-Beside that, the replica may *await* a snapshot. That excludes no cause, since a download can take long or fail.
+A *replacement* builds a new store, *swaps* it in, and cleans up the one that is left over. `replacer.py` makes these
+transitions, and may end in any phase. The *cause* says why, such as a repair or a peer's snapshot.
+
+Most causes hold the node's lock from `begin` to `end`. One that takes no lock, such as a split that gives a child its
+first store, calls only `swap`. A build that is running then moves to cleaning, so that it can no longer swap.
+
+Beside that, the replica may *await* a snapshot. Other replacements go on, as a download can take long or fail.
 """
 
 from __future__ import annotations
@@ -27,11 +32,13 @@ class StorePhase(Enum):
 
 
 class StoreState(NamedTuple):
-    """Each transition asserts that it is valid, and returns the next state."""
+    """The state of one store. Each transition asserts that it is valid, and returns the next state."""
 
     phase: StorePhase = StorePhase.IDLE
     cause: Cause | None = None
+    """The cause of the replacement that holds the lock; None while idle."""
     awaited: Cause | None = None
+    """POSTPONED while the replica awaits the restore of its own snapshot, and PEER while it fetches a peer's."""
 
     @property
     def is_postponed(self) -> bool:
@@ -40,7 +47,7 @@ class StoreState(NamedTuple):
 
     @property
     def is_fetching(self) -> bool:
-        """Whether a peer's snapshot is being fetched, even in vain. A local snapshot could then get the same files."""
+        """Whether a peer's snapshot is being fetched or asked for. A local one could then get the same file names."""
         return self.awaited is Cause.PEER
 
     def may_swap(self, cause: Cause) -> bool:
@@ -74,7 +81,7 @@ class StoreState(NamedTuple):
         return self._replace(phase=StorePhase.RECORDED)
 
     def swap(self, cause: Cause) -> StoreState:
-        """Put the new store in place."""
+        """Put the new store in place. Whatever the cause, that makes a postponed restore needless."""
         assert self.may_swap(cause), self
         assert (self.phase is StorePhase.RECORDED) == (RULES[cause].resumption is Resumption.INSTALL), self
         phase = StorePhase.IDLE if self.phase is StorePhase.IDLE else StorePhase.CLEANING
