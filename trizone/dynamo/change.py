@@ -5,6 +5,9 @@ continues with the lengths of key (2) and old item (4), then the key, old item a
 `dynamo.codec`. A missing old item is empty, and a deleted item is a tombstone. A change whose stamp may differ from the
 partition's clock, as another region's does, has that clock (8) before the lengths. A touch has the id of the index's
 table (8), then the length (2) and bytes of each key. A number never changes its meaning.
+
+A *stamp* is a reading of a hybrid logical clock. A *tombstone* is an item's header without a body. A *touch* records no
+write: it asks for existing items to be sent to a new index.
 """
 
 from __future__ import annotations
@@ -17,6 +20,7 @@ from trizone.dynamo.checksum import crc32
 from trizone.dynamo.codec import CorruptItem, header_of
 
 VERSION = 1
+# The kinds of rows. TAKEN is a change that also has the partition's clock, `Change.taken`.
 CHANGE, TOUCH, TAKEN = 1, 2, 3
 
 _CRC = Struct("<I")

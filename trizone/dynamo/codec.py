@@ -74,6 +74,7 @@ def header_of(stored: bytes | memoryview) -> ItemHeader:
 def summary_of(stored: bytes | memoryview) -> tuple[int, int, int]:
     """(flags, size, stamp) of stored bytes, in a third of the time of `header_of`. Raises as it does."""
     if len(stored) < _BODY or stored[0] != VERSION:
+        # This call only raises the matching error.
         header_of(stored)
     _, flags, size, stamp = _SUMMARY.unpack_from(stored)
     return flags, size, stamp
@@ -114,7 +115,8 @@ def opened(key: bytes, stored: bytes) -> tuple[int, bytes]:
 def open_page(rows: Iterable[tuple[bytes, bytes]], size_max: int) -> tuple[bytes, list[bytes], int]:
     """Verify rows until their sizes reach `size_max`, and return the last key, the bodies and the sum of the sizes.
 
-    This is `opened` without a call for each row. Keys are a store's, whose first byte the checksum omits.
+    This is `opened` without a call for each row. Each key has the store's one-byte prefix before the row key, and
+    the checksum omits that byte.
     """
     key, bodies, total, unpack = b"", [], 0, _SIZE_AND_CRC.unpack_from
     for key, stored in rows:

@@ -130,7 +130,7 @@ def in_current_wording(error: ApiError) -> ApiError:
 
 
 def in_envelope(error: ApiError) -> ApiError:
-    """The error as PutItem, UpdateItem and DeleteItem word it: the current layer's text behind a count."""
+    """Return the error as PutItem, UpdateItem and DeleteItem word it: the current layer's text, with a prefix."""
     if error.current_message is None:
         return error
     return validation(f"1 validation error detected: {error.current_message}", error.reason)

@@ -23,7 +23,7 @@ def expires_at(body: bytes, attribute: str, needle: bytes, size: int = 0) -> int
     """When the item with this canonical JSON expires, in seconds since the epoch; None: never.
 
     `needle` is the attribute's `needle_of`: items without it are not decoded. Only numbers are times; fractions are cut
-    off. `size` is as for `view_of`.
+    off. `size` is the item's size if known, which only helps to choose the faster way of decoding.
     """
     if not attribute or needle not in body:
         return None

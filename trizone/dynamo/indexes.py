@@ -1,4 +1,7 @@
-"""Secondary indexes: which entry an item has in an index, and how large it is."""
+"""Secondary indexes: which entry an item has in an index, and how large it is.
+
+A *row key* is the encoded key under which a table or index stores a row. Sizes are bytes as DynamoDB counts them.
+"""
 
 from __future__ import annotations
 
@@ -39,6 +42,7 @@ class IndexProjection:
         key = index_row_key(self.index.keys, self._types, item, base_key)
         if key is None:
             return None
+        # The index projects all attributes, so the item's own JSON serves.
         if self._names is None:
             return IndexEntry(key, body, size)
         part = {name: item[name] for name in self._names if name in item}
@@ -46,12 +50,13 @@ class IndexProjection:
 
 
 class VectorProjection(IndexProjection):
-    """The same for a vector index. It leaves out an item whose vector predates it and does not fit."""
+    """Projects items into a vector index. It leaves out those with a missing or unsuitable vector."""
 
     def entry(self, base_key: bytes, item: ItemView, body: bytes, size: int) -> IndexEntry | None:  # noqa: ARG002
         """As `IndexProjection.entry`."""
         keys, space, names = self.index.keys, self.index.vector, self._names
         assert space is not None
+        # Without a partition key, a row's key is only the hash of the item's row key.
         key = index_row_key(keys, self._types, item, base_key) if keys.hash else base_hash(base_key)
         if key is None or (vector := vector_in(item.get(space.attribute), space)) is None:
             return None
@@ -75,6 +80,7 @@ def projected_names(table: Table, index: Index) -> frozenset[str] | None:
 
 def charged_size(table: Table, item: ItemView, size: int) -> int:
     """The bytes for which the table charges to read or write an item of `size`. An indexed vector counts as floats."""
+    # A set, so that a vector with several indexes is adjusted once.
     for name, dimensions in {
         (each.vector.attribute, each.vector.dimensions) for each in table.vector_indexes if each.vector
     }:

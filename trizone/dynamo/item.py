@@ -26,6 +26,7 @@ _ELEMENT_SIZE = 1
 
 def item_size(item: Item) -> int:
     """Bytes of all names and values."""
+    # The optional C extension sizes the attributes that it recognizes, and leaves the others in `rest`.
     size, rest = scan_item(item)
     for name, value in rest.items():
         size += len(name) if name.isascii() else len(name.encode())
@@ -54,12 +55,12 @@ def value_depth(value: AttributeValue) -> int:
 
 
 def item_too_large() -> ApiError:
-    """A put of more than `ITEM_SIZE_MAX`."""
+    """Return the error for a put of more than `ITEM_SIZE_MAX`."""
     return validation("Item size has exceeded the maximum allowed size")
 
 
 def update_too_large() -> ApiError:
-    """An update whose item grows beyond `ITEM_SIZE_MAX`."""
+    """Return the error for an update whose item grows beyond `ITEM_SIZE_MAX`."""
     return validation("Item size to update has exceeded the maximum allowed size")
 
 

@@ -19,6 +19,7 @@ def in_hash_order(names: Iterable[str]) -> list[str]:
 
 
 def _spread_hash(text: str) -> int:
+    """Return Java's `String.hashCode`, with its high bits mixed in as `HashMap` does."""
     code = 0
     for (unit,) in struct.iter_unpack(">H", text.encode("utf-16-be", "surrogatepass")):
         code = (31 * code + unit) & 0xFFFFFFFF

@@ -7,6 +7,11 @@
 | ACTIVE | All three regions have been heard to vote. |
 | ENDING | This region was asked to dissolve the table. It proposes the last entry, which names it as the survivor. |
 | FORCED | An operator has given up the other regions. This one applies its copy of the log and goes on alone. |
+
+These are the states of the table's *journal*, the log that three regions replicate and through which all writes go. The
+*founder* is the region that created it. A *witness* votes but has no replica, and `voters` has an id for each region's
+copy of the log. `table.replicas` has a membership entry for each region: those in a `PRESENT` state are members, and a
+later `since` supersedes an earlier entry (`regions.py`).
 """
 
 from __future__ import annotations
@@ -24,7 +29,7 @@ JOURNALS: Final = "journals"
 
 
 def with_journal(table: Table, journal_id: int, witness: str) -> Table:
-    """The founder's table, whose new replicas are already among its entries, with strong consistency."""
+    """Return the founder's table with a new journal. Its new replicas must be listed already; `witness` may be ""."""
     others = [each.region for each in table.replicas if each.state in PRESENT and each.region != table.region]
     regions = (table.region, *others, *([witness] if witness else []))
     return replace(table, journal=Journal(journal_id, regions, witness), ended_journal=None)
@@ -37,13 +42,14 @@ def in_state(table: Table, state: Literal["STARTING", "ACTIVE", "ENDING", "FORCE
 
 
 def with_remote_progress(table: Table, heard: Collection[Journal]) -> Table:
-    """The table after the other regions have told their view of its journal."""
+    """Advance a starting journal, given the journals that the other regions have reported."""
     journal = table.journal
     if journal is None or journal.state not in ("CREATING", "STARTING"):
         return table
     voting = [each for each in heard if each.id == journal.id and each.voters]
     if not voting:
         return table
+    # Stay in STARTING until all other regions vote, or one of them has already got beyond STARTING.
     if len(voting) < len(journal.regions) - 1 and all(each.state == "STARTING" for each in voting):
         return with_voters(table, voting[0].voters)
     replicas = tuple(replace(each, state="ACTIVE") if each.state in PRESENT else each for each in table.replicas)
@@ -65,6 +71,7 @@ def without_journal(
     assert ended is not None
     for each in table.replicas:
         if each.region != table.region and each.state in PRESENT:
+            # `with_entry` keeps the region's own number, so the 0 is ignored.
             table = with_entry(table, RegionReplica(each.region, 0, since, others, table.region))
     return replace(table, journal=None, ended_journal=replace(ended, failure=failure))
 

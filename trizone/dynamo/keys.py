@@ -227,6 +227,7 @@ def validate_index_keys(table: Table, item: ItemView, before: ItemView | None = 
     indexes, types = table.indexes, table.attribute_types
     if table.vector_indexes:
         _check_vectors(table.vector_indexes, item, before or {})
+    # Fast path: every key attribute that is present has the right type, and is too short to exceed any limit.
     if all(0 < len(item[name].get(kind, "")) <= _LENGTH_SAFE_IN_INDEX for name, kind in types.items() if name in item):
         return
     for index in sorted(indexes, key=lambda index: index.name):
@@ -243,6 +244,7 @@ def validate_index_keys(table: Table, item: ItemView, before: ItemView | None = 
 
 
 def _check_vectors(indexes: Sequence[Index], item: ItemView, before: ItemView) -> None:
+    """Validate each indexed vector that has changed."""
     checked: set[str] = set()  # indexes on one attribute have equal dimensions
     for index in sorted(indexes, key=lambda index: index.name):
         assert index.vector is not None

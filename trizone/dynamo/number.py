@@ -28,6 +28,7 @@ _EXACT = Context(prec=DIGITS_MAX, Emax=MAGNITUDE_MAX, Emin=-999, traps=[Overflow
 
 def not_a_number(text: str) -> ApiError:
     """The text is no number at all."""
+    # DynamoDB's older validation layer omits the colon for an empty text. The error carries both wordings.
     current = f"The parameter cannot be converted to a numeric value: {text}"
     return request_validation(current if text else current.removesuffix(": "), current)
 
@@ -174,6 +175,7 @@ def _parse(text: str) -> _Parts:
 
 
 def _power(text: str) -> int:
+    """Parse an exponent. An overlong one is not converted, but replaced with a value outside `_EXPONENTS`."""
     digits = text.lstrip("+-").lstrip("0")
     power = int(digits or "0") if len(digits) <= _EXPONENT_DIGITS_MAX else 10**_EXPONENT_DIGITS_MAX
     return -power if text[0] == "-" else power
@@ -190,6 +192,7 @@ def _check(parts: _Parts) -> None:
 
 
 def _plain(parts: _Parts) -> str:
+    """Return the normalised text of these parts."""
     negative, digits, exponent = parts
     if not digits:
         return "0"
@@ -225,6 +228,7 @@ def _exactly(operation: Callable[[Decimal, Decimal], Decimal], left: str, right:
 
 
 def _computed(value: Decimal) -> str:
+    """Return the normalised text of a sum or difference. Raises a ValidationException if it is too small."""
     if not value:
         return "0"
     if value.adjusted() < MAGNITUDE_MIN:

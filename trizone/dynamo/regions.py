@@ -3,6 +3,12 @@
 The write with the greater `(stamp, region)` wins everywhere, so all regions converge on the same item. Membership maps
 each region to its newest entry. In a merge the entry with the later `since` wins, and a removal wins a tie. Regions
 that exchange their maps therefore converge in any order of delivery.
+
+A *stamp* is a write's time on a hybrid logical clock. An *entry* is a `RegionReplica` in `table.replicas`. Item headers
+name the writing region by an *origin number*, an index into `table.origins` that holds only in this region; its first
+two places, `OWN` and `RETURNED`, both name this region. `table.region` is empty unless the table is global. A strongly
+consistent table has a `journal`, a log shared by its regions, and needs no conflict resolution. `told` is a definition
+received from another region.
 """
 
 from __future__ import annotations
@@ -121,6 +127,7 @@ def _left_meanwhile(table: Table) -> Table:
 
 
 def _age(entry: RegionReplica) -> tuple[int, int]:
+    """Return the key by which a region's entries are ordered. The greater one wins."""
     return entry.since, _RANKS.get(entry.state, 0)
 
 
@@ -224,4 +231,5 @@ def insights_by_id(table: Table, named: dict[str, Insights]) -> dict[int, Insigh
 
 
 def _owner_ids(table: Table) -> dict[str, int]:
+    """Return the id of the table (under "") and of each global index's own table, which is 0 until it exists."""
     return {"": table.id} | {index.name: index.table for index in table.global_indexes if index.table}

@@ -1,6 +1,9 @@
 """The scalable targets of a table, and the rules of target tracking.
 
 Source: "Managing throughput capacity automatically with DynamoDB auto scaling" in DynamoDB's developer guide.
+
+A *target* has the bounds and the policy for one *dimension*: the read or write units of the table or of a global index.
+A dimension's `region` is empty for writes, whose settings all regions of a global table share.
 """
 
 from __future__ import annotations
@@ -66,6 +69,7 @@ def tracked_units(target: ScalableTarget, units: int, minutes: Sequence[float]) 
     policy = target.policy
     if policy is None:
         return units
+    # The thresholds for scaling out and in, in percent of the provisioned `units`. Both ways aim at `high`.
     high, low = policy.utilization, max(policy.utilization - SCALE_IN_MARGIN, policy.utilization / 2)
     recent, longer = minutes[-SCALE_OUT_MINUTES:], minutes[-SCALE_IN_MINUTES:]
     if len(recent) == SCALE_OUT_MINUTES and 100 * min(recent) > units * high and not target.scale_out_suspended:

@@ -1,4 +1,8 @@
-"""Immutable descriptions of tables and their indexes, as stored in the catalog."""
+"""Immutable descriptions of tables and their indexes, as stored in the catalog.
+
+The *catalog* is the cluster's metadata, owned by *auto-admin*, the control plane. Start reading at `Table`; the classes
+before it are the types of its fields.
+"""
 
 from __future__ import annotations
 
@@ -78,7 +82,7 @@ class Index(Base, frozen=True):
 
     @property
     def layout(self) -> tuple[object, ...]:
-        """What decides its rows, and so never changes."""
+        """The fields that determine the index's rows, and so never change."""
         return self.keys, self.projection, frozenset(self.non_key_attributes), self.vector
 
 
@@ -347,6 +351,7 @@ class Table(Base, frozen=True):
     """The kind of the job that is filling this new table. Clients see it as CREATING until the job clears this."""
     deleted_name: str = ""
     """Set in the nameless remains of a deleted table, which serve only its streams."""
+    # The ledger records transactions, and "dax" has the cache's lists of attribute names.
     internal: Literal["", "ledger", "triggers", "stacks", "journals", "dax"] = ""
     index_of: int = 0
     index_name: str = ""
@@ -385,7 +390,7 @@ class Table(Base, frozen=True):
 
     @property
     def indexes(self) -> tuple[Index, ...]:
-        """Of all kinds. They share one set of names."""
+        """The local, global and vector indexes. They share one set of names."""
         return self.local_indexes + self.global_indexes + self.vector_indexes
 
     def layout_of(self, index: Index) -> tuple[object, ...]:

@@ -60,6 +60,7 @@ class Throttle(msgspec.Struct, frozen=True):
         return f"{'Index' if self.index else 'Table'}{self.direction}{self.cause}Exceeded"
 
 
+# Every possible reason, mapped to whether it names an index, its direction and its cause.
 REASONS: Final = {
     Throttle("", direction, cause, False, index).reason: (bool(index), direction, cause)
     for index in ("", "index")
@@ -79,6 +80,8 @@ class ThrottledError(ApiError):
     """The response to a throttled request. SDKs retry both of its types."""
 
     def __init__(self, throttle: Throttle) -> None:
+        # Back pressure: a write to the table is refused because a global index lacks capacity. `reason` is Trizone's
+        # own code for the error, not the one in DynamoDB's ThrottlingReasons.
         is_back_pressure = bool(throttle.index) and throttle.direction == "Write"
         reason = Reason.INDEX_THROTTLED if is_back_pressure else None
         reason = Reason.ACCOUNT_THROTTLED if throttle.cause == "AccountLimit" else reason

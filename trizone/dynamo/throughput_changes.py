@@ -19,7 +19,10 @@ SWITCHES_WINDOW_S = 86_400
 
 
 def changed_throughput(current: Throughput, read: int, write: int, now: float, index: str = "") -> Throughput:
-    """`current` with these units from `now` (seconds since the epoch) on. It is a table's, or that of an index."""
+    """Return `current` with new units, and the change recorded at `now`, in seconds since the epoch.
+
+    `index` is the index's name for error messages, or "" for the table.
+    """
     if (current.read, current.write) == (read, write):
         raise _no_change(current, index)
     lowered = read < current.read or write < current.write
@@ -36,7 +39,7 @@ def changed_throughput(current: Throughput, read: int, write: int, now: float, i
 
 
 def _no_change(current: Throughput, index: str) -> ApiError:
-    """DynamoDB says "the index i" first, and "index i" from then on."""
+    """Return the error for unchanged units. DynamoDB says "the index i" first, and "index i" from then on."""
     first, then = (f"the index {index}", f"index {index}") if index else ("the table", "the table")
     return validation(
         f"The provisioned throughput for {first} will not change. The requested value equals the current value. "
@@ -49,7 +52,7 @@ def _no_change(current: Throughput, index: str) -> ApiError:
 
 
 def switches_with(now: float, switches: Sequence[float]) -> tuple[float, ...]:
-    """The times of a table's switches to on-demand within the window, with one more."""
+    """Return the times of a table's recent switches to on-demand, with `now` added. Raises at the limit."""
     recent = tuple(time for time in switches if is_recent(time, now, SWITCHES_WINDOW_S))
     if len(recent) >= SWITCHES_MAX:
         raise limit_exceeded(
@@ -68,6 +71,7 @@ def decreases_today(throughput: Throughput, now: float) -> int:
 
 def next_decrease_at(current: Throughput, now: float) -> float:
     """When a decrease is allowed. Both the count and the waiting period reset at midnight UTC (DDB-TABLE-184)."""
+    # A last decrease that lies in the future was dated by a wrong clock, and imposes no wait.
     if decreases_today(current, now) < FREE_DECREASES or current.last_decrease > now + SKEW_MAX_S:
         return now
     return min(current.last_decrease + DECREASE_INTERVAL_S, (now // SECONDS_A_DAY + 1) * SECONDS_A_DAY)

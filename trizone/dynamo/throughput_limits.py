@@ -24,7 +24,10 @@ class Limit(NamedTuple):
 
 
 class ThrottlingPolicy(msgspec.Struct, frozen=True, omit_defaults=True):
-    """Auto-admin's settings of the same names. `mode` starts as `throttling`, and an operator may change it."""
+    """The throttling settings of auto-admin, the control plane, under the same names.
+
+    `throttling` is the configured mode. `mode` is the one in force: it starts the same, and an operator may change it.
+    """
 
     mode: Mode = "off"
     throttling: Mode = "off"
@@ -40,6 +43,8 @@ class ThrottlingPolicy(msgspec.Struct, frozen=True, omit_defaults=True):
 
     def applies_to(self, table: Table) -> bool:
         """Whether this base table and its indexes are throttled."""
+        # The table's own switch is "on", "off", or empty to follow the cluster. A `deleted_name` marks the remains of a
+        # deleted table.
         is_on = table.throttling == "on" if table.throttling else self.mode == "dynamodb"
         return is_on and not table.internal and not table.deleted_name
 
@@ -59,6 +64,7 @@ class ThrottlingPolicy(msgspec.Struct, frozen=True, omit_defaults=True):
             warm, maximum = max(self.on_demand_read_units, owner.warm_read), owner.on_demand_read
         else:
             warm, maximum = max(self.on_demand_write_units, owner.warm_write), owner.on_demand_write
+        # `warm` is what the table can take at present, and `maximum` the user's own ceiling, or -1 for none.
         if 0 < maximum <= warm:
             return Limit(maximum, 1.0, "MaxOnDemandThroughput")
         return Limit(warm, 1.0, "KeyRangeThroughput")

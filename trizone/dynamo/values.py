@@ -2,6 +2,9 @@
 
 The *canonical* form of a value, made once where a request comes in, has normalised numbers and sorted sets, so that
 equal values are equal dicts and dump to equal bytes. Everything behind the router works on canonical values only.
+
+DynamoDB has an older and a current validation layer, which word some errors differently. Where `request_validation`
+gets two texts, they are in that order. Odd grammar in the messages is DynamoDB's.
 """
 
 from __future__ import annotations
@@ -44,6 +47,8 @@ def canonical_item(raw: object) -> Item:
     """
     if type(raw) is not dict:
         raise _not_a_map(raw)
+    # `rest` has the attributes that the optional C extension did not find canonical. `_map` returns its argument itself
+    # if nothing changes.
     _, rest = scan_item(raw)
     if not rest or (canonical := _map(rest, 1)) is rest:
         return raw

@@ -1,6 +1,10 @@
 """The condition keys that Trizone evaluates, and the Deny statements that depend on others.
 
 Source: the condition keys of each service in AWS's service authorization reference.
+
+An IAM policy's Deny whose condition uses a key that Trizone has no value for would not be enforced as its author meant.
+So `check_new_denies` refuses such a statement when a policy is stored, and `unevaluable_denies` lists those that are
+stored already, for the cluster's status.
 """
 
 from __future__ import annotations
@@ -33,7 +37,7 @@ CONDITION_KEYS: Final = {
         *("dax:EnclosingOperation", "kms:ViaService", "lambda:FunctionArn", "s3:prefix"),
     )
 }
-"""By their names in lower case. The keys of single tags are known too."""
+"""The proper spelling of each known key, by its lower case. Keys that begin with a tag prefix are known too."""
 _TAG_PREFIXES: Final = {RESOURCE_TAG: "aws:ResourceTag/", REQUEST_TAG: "aws:RequestTag/"}
 _MISSPELT_SIMILARITY: Final = 0.9
 """Keys that only AWS has are less similar to known ones, as aws:SourceVpc is to aws:SourceIp."""
@@ -98,6 +102,7 @@ def unevaluable_denies(users: Iterable[User], tables: Iterable[Table]) -> list[s
 
 def may_have_conditions(text: str) -> bool:
     """Return False if JSON certainly has no Condition. That saves a live status the parsing of most policies."""
+    # A Unicode escape could spell the word too.
     return "Condition" in text or "\\u" in text
 
 
@@ -114,6 +119,7 @@ def named_policies(users: Iterable[User], tables: Iterable[Table]) -> Iterator[t
     for user in users:
         for name, document in user.policies.items():
             yield f"policy {name} of user {user.name}", document, ""
+    # Nameless tables are internal, hold an index, or are the remains of a deleted table.
     for table in (each for each in tables if each.name):
         if table.resource_policy:
             yield f"policy of table {table.name}", table.resource_policy, f"table/{table.name}"

@@ -2,6 +2,9 @@
 
 An identity policy applies to its user; a table's resource policy names its principals. The default is deny, and an
 explicit Deny overrides any Allow. Source: IAM's reference of JSON policy elements and of its evaluation logic.
+
+A `Context` maps condition keys to their values. That of a `principal` has only the keys which describe the user.
+Callers pick the statements for a request with `applies` (and `names` in a resource policy), and pass them to `verdict`.
 """
 
 from __future__ import annotations
@@ -63,6 +66,8 @@ class Patterns:
     def match_prefix(self, prefix: str, context: Context, *, every: bool) -> bool:
         """Return whether some value with this prefix may match or, with `every`, whether all such values must."""
         texts = [text for each in self.texts if (text := filled(each, context)) is not None]
+        # `covers`: all values with the prefix match the pattern; `overlaps`: some do. Inversion swaps the two, since
+        # all values match a NotResource exactly if none matches its patterns.
         test = Glob.covers if every != self.inverted else Glob.overlaps
         return any(test(glob(text), prefix) for text in texts) != self.inverted
 
@@ -86,6 +91,7 @@ class Statement:
         if not self.actions.match(action.lower(), principal):
             return False
         if action.startswith("s3:") and "/" in resource:  # the resource is a key prefix and a star
+            # An Allow must cover every object under the prefix, while a Deny applies if it hits any.
             return self.resources.match_prefix(resource.removesuffix("*"), principal, every=not self.deny)
         return self.resources.match(resource, principal)
 
@@ -119,6 +125,7 @@ class Statement:
 
     def holds(self, context: Context) -> bool:
         """Return whether the request fulfils the conditions."""
+        # `strict`: if a key has several values and no quantifier, an Allow needs all to match, and a Deny any.
         return all(condition.holds(context, strict=not self.deny) for condition in self.conditions)
 
 

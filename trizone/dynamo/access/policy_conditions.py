@@ -2,6 +2,9 @@
 
 Source: IAM's reference of JSON policy elements. Trizone is stricter in one case: for a multivalued key without
 ForAllValues or ForAnyValue, an Allow needs all values to match, and a Deny any.
+
+`wanted` are the policy's values. They may have variables such as ${aws:username}, which `filled` substitutes; it
+returns None if one has no single value.
 """
 
 from __future__ import annotations
@@ -83,6 +86,7 @@ _FITS: dict[str, _Fits] = {
     **{f"Numeric{order}": _compared(_number, holds) for order, holds in _ORDERS.items()},
     **{f"Date{order}": _compared(_time, holds) for order, holds in _ORDERS.items()},
 }
+# The operators whose values may have wildcards.
 _WILD = frozenset({"StringLike", "ArnLike", "ArnEquals"})
 _NEGATED = {
     "StringNotEquals": "StringEquals",
@@ -94,6 +98,7 @@ _NEGATED = {
     "NumericNotEquals": "NumericEquals",
     "DateNotEquals": "DateEquals",
 }
+# By the start of an operator's name: a test of a policy's value, and what to say that the value must be.
 _CHECKS: dict[str, tuple[Callable[[str], bool], str]] = {
     "Bool": (lambda text: text.lower() in ("true", "false"), "true or false"),
     "Null": (lambda text: text.lower() in ("true", "false"), "true or false"),
@@ -117,11 +122,15 @@ class Condition:
     """`key`, and the variables in the values."""
 
     def holds(self, context: Context, *, strict: bool) -> bool:
-        """Whether the request fulfils it; `strict`: for an Allow."""
+        """Return whether the request fulfils the condition.
+
+        With `strict`, as for an Allow, all values of a key without a quantifier must match.
+        """
         values = context.get(self.key)
         if self.operator == "Null":
             return any((want.lower() == "true") == (not values) for want in self.wanted)
         if not values:
+            # A missing key passes IfExists, ForAllValues, and a negated operator without a quantifier.
             return self.if_exists or self.quantifier == "ForAllValues" or (self.negated and not self.quantifier)
         found = [self._fits(value, context) != self.negated for value in values]
         if self.quantifier:
@@ -142,7 +151,11 @@ class Condition:
         return self if known == self.wanted else replace(self, wanted=known)
 
     def _bound_value(self, wanted: str, context: Context) -> str:
-        """A request may have a value in place of a default, and fills in the result again. So such values stay."""
+        """Return the value with its variables substituted, or unchanged where doing so early would be wrong.
+
+        That is so if `context` lacks a variable, since a request may have a value in place of its default. It is also
+        so if the result looks like a variable, since each request substitutes again.
+        """
         if not context.keys() >= set(variables(wanted)):
             return wanted
         text = filled(wanted, context, wild=self.operator in _WILD)
@@ -171,6 +184,7 @@ def _members(operator: str, keys: Any) -> dict[str, Any]:
 
 
 def _condition(name: str, key: str, wanted: Any) -> Condition:
+    """Parse one key under an operator's full `name`, such as ForAnyValue:StringNotLikeIfExists."""
     quantifier, found, operator = name.rpartition(":")
     if found and quantifier not in ("ForAllValues", "ForAnyValue"):
         raise ConditionError(f"there is no condition operator {name}")

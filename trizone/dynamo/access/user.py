@@ -22,7 +22,7 @@ _KEY_ID = re.compile(r"[A-Za-z0-9_]{16,128}")
 
 
 class AccessKey(Base, frozen=True):
-    """`secret` is encrypted with the cluster's key; `created` in seconds since the epoch."""
+    """An access key. `secret` is encrypted with the cluster's key, and `created` is in seconds since the epoch."""
 
     id: str
     secret: bytes
@@ -85,7 +85,7 @@ def check_name(kind: str, name: str) -> None:
 
 
 def user_not_found(name: str) -> ApiError:
-    """For a user that does not exist."""
+    """Return the error for a user that does not exist."""
     return resource_not_found(f"There is no user {name}")
 
 
@@ -127,7 +127,7 @@ def without_policy(user: User, name: str) -> User:
 
 
 def user_exists(name: str) -> ApiError:
-    """For a user that is to be created and exists."""
+    """Return the error for creating a user that exists already."""
     return resource_in_use(f"There is a user {name} already")
 
 

@@ -28,6 +28,7 @@ class Glob:
 
     def __init__(self, pattern: str) -> None:
         parts = [_Part(part) for part in _split_at_stars(pattern)]
+        # `_only` is set if the pattern has no star. A leading or trailing star makes `_first` or `_last` empty.
         self._only = parts[0] if len(parts) == 1 else None
         self._first, self._last = parts[0], parts[-1]
         self._middle = [part for part in parts[1:-1] if part.size]
@@ -66,6 +67,7 @@ class _Part:
         self.size = len(self._text)
         self._expression: re.Pattern[str] | None = None
         if re.search(rf"(?<!{_MARK})\?", pattern):
+            # Group 1 is an escaped character, and group 2 any other. Only an unescaped ? is a wildcard.
             source = re.sub(
                 rf"{_MARK}(.)|(.)",
                 lambda found: "." if found[2] == "?" else re.escape(found[1] or found[2]),
@@ -80,6 +82,7 @@ class _Part:
         return self._expression.match(text, place) is not None
 
     def fits_start(self, text: str) -> bool:
+        """Return whether the text and this part agree for the length of the shorter one."""
         return self.fits(text + self._text[len(text) :], 0)
 
     def find(self, text: str, start: int, end: int) -> int:
@@ -100,7 +103,10 @@ def glob(pattern: str) -> Glob:
 
 
 def variables(pattern: str) -> list[str]:
-    """The names of its variables, in lower case. Users have no tags, so such a tag with a default is a constant."""
+    """Return the names of the pattern's variables, in lower case.
+
+    A principal's tag with a default is left out: users have no tags here, so it is a constant.
+    """
     found = (_name_and_default(each) for each in _VARIABLE.findall(pattern) if each not in _LITERALS)
     return [name for name, default in found if default is None or not name.startswith(_USER_TAG)]
 

@@ -2,6 +2,10 @@
 
 A field without a rule fails a test, so whoever adds one decides here what restores and other regions do with it. A
 struct inside a field, such as `KeySchema` or `VectorSpace`, follows that field's rule as a whole.
+
+`Table` is a table's definition in the catalog, which auto-admin, the control plane, owns. A *replica* here is a global
+table's copy in one region. Code that copies or compares definitions asks for the fields of one `Scope`, with the
+functions at the end of this file.
 """
 
 from __future__ import annotations
@@ -134,6 +138,7 @@ def values_in(owner: Table | Index, scope: Scope) -> dict[str, Any]:
 
 def defaults_in(scope: Scope) -> dict[str, Any]:
     """Return the default values of a table's fields in this scope, by name."""
+    # The arguments are dummies for the required fields, which have no defaults.
     return values_in(Table(0, "", 0, {}, KeySchema(()), 0.0), scope)
 
 

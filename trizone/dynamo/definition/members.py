@@ -1,4 +1,8 @@
-"""Converts between the members of requests and descriptions, such as keys and indexes, and the catalog's structs."""
+"""Converts between the members of requests and descriptions, such as keys and indexes, and the catalog's structs.
+
+A *member* is a field in DynamoDB's JSON, and an `owner` is the JSON of a table or index. In the structs, an on-demand
+ceiling of -1 means none, and 0 provisioned or warm units mean that none were set.
+"""
 
 from __future__ import annotations
 

@@ -33,6 +33,7 @@ class TableSpec:
     name: str = ""
     billing: Literal["PROVISIONED", "PAY_PER_REQUEST"] = "PAY_PER_REQUEST"
     throughput: Throughput = field(default_factory=Throughput)
+    # The maximum units a second on demand; -1 means no maximum.
     on_demand_read: int = -1
     on_demand_write: int = -1
     local_indexes: tuple[Index, ...] = ()
@@ -88,6 +89,7 @@ class TableSpec:
         ApiError passes through. Raises ValueError for other mistakes in a table's definition, and LookupError,
         TypeError or AttributeError if `content` is something else altogether.
         """
+        # Unwrap the response of DescribeTable or CreateTable, and keep what was merged in beside it.
         given = content | content.get("Table", content.get("TableDescription", {}))
         request = _creation_request(given)
         validate({"TableName": "any", **request})
@@ -160,6 +162,7 @@ class TableSpec:
 
 def _creation_request(given: dict[str, Any]) -> dict[str, Any]:
     """Return the members of a description or request that CreateTable accepts for a copy of the table."""
+    # A description nests BillingMode and TableClass in summaries. Lift them to where a request has them.
     given = given | given.get("BillingModeSummary", {}) | given.get("TableClassSummary", {})
     request = {member: deepcopy(given[member]) for member in _COPIED if given.get(member)}
     units = given.get("ProvisionedThroughput", {}).get("ReadCapacityUnits")

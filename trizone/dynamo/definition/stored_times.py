@@ -1,4 +1,7 @@
-"""Judges stored times, which a wrong clock may have put into the future."""
+"""Checks how long ago a stored time was, for limits such as "four changes a day".
+
+A wrong clock may have stored a time far in the future, which must not block changes until then.
+"""
 
 from __future__ import annotations
 
@@ -9,5 +12,5 @@ SKEW_MAX_S: Final = 60.0
 
 
 def is_recent(time: float, now: float, seconds: float) -> bool:
-    """Return whether `time` was less than `seconds` ago. A time from the future was not, and so blocks nothing."""
+    """Return whether `time` was less than `seconds` ago. It is False if `time` is over `SKEW_MAX_S` ahead."""
     return time - SKEW_MAX_S <= now < time + seconds

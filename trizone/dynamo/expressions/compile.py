@@ -3,6 +3,9 @@
 `compile_expressions` runs the checks that DynamoDB runs before it looks up the table. Everything but the values is
 cached: the trees, their encoded bytes, and the checks for each request's values. A cached entry has passed all other
 checks.
+
+An expression is parsed, checked, and *resolved*: its #names are substituted, and each :value becomes a *slot*, an index
+into the request's list of values. The cached result is called a *template*.
 """
 
 from __future__ import annotations
@@ -128,6 +131,7 @@ def compile_expressions(
         None if values is None else tuple(values),
     )
     template = _templates.get(key)
+    # A miss is handled in two steps to keep the order of errors: placeholders, then values, then expressions.
     if template is None:
         if names is not None:
             _check_names(names)
@@ -148,6 +152,7 @@ _templates: dict[_Key, Compiled] = {}
 
 
 def _new_template(key: _Key, slots: list[AttributeValue]) -> Compiled:
+    """Compile a template, and cache it if it is small. A full cache is emptied."""
     texts, names, value_names = key[0], key[1] or (), key[2] or ()
     checks: list[tuple[str, types.Check]] = []
     try:
@@ -203,11 +208,13 @@ def _template(
 
 
 def _resolved(label: str, text: str, parse: Any, check: Any, resolve: Any, resolver: Resolver) -> Any:
+    """Turn one expression into its resolved tree, with the three functions of its row in `_KINDS`."""
     if not text:
         raise MalformedError("The expression can not be empty;")
     size = len(text.encode("utf-8", "surrogatepass"))
     if size > EXPRESSION_SIZE_MAX:
         message = f"Invalid {label}: Expression size has exceeded the maximum allowed size;"
+        # DynamoDB's two validation layers word this differently; the error carries both texts.
         older = f"{message} expression size: {size}" if label == "ConditionExpression" else message
         raise request_validation(older, message)
     raw = parse(text)
@@ -281,6 +288,7 @@ def _canonical_values(values: Mapping[str, Any]) -> list[AttributeValue]:
     try:
         slots = list(map(canonical_value, values.values()))
     except ApiError:
+        # Repeat the work value by value, to name the faulty placeholder in the error.
         for key, value in values.items():
             _check_value(key, value)
         raise

@@ -1,4 +1,8 @@
-"""Does an item meet a condition or filter?"""
+"""Evaluates a condition or filter on an item.
+
+In the tree, a `Value` holds a *slot*, an index into the request's `values`. `value_of` and `value_at` return None for a
+missing attribute. Values are canonical, so equal ones are equal dicts.
+"""
 
 from __future__ import annotations
 
@@ -81,6 +85,7 @@ def _in(node: tree.In, item: ItemView, values: _Values) -> bool:
 
 def _type(node: tree.AttributeType, item: ItemView, values: _Values) -> bool:
     value, name = value_of(node.operand, item, values), value_of(node.type, item, values)
+    # A value's only key is its type, such as "N".
     return value is not None and name is not None and name.get("S") in value
 
 

@@ -2,6 +2,9 @@
 
 Indexes may have up to four partition and four sort key attributes. Every partition key attribute needs `=`; sort key
 attributes are used from the first on without a gap, and only the last one used may have another operator than `=`.
+
+`check_key_condition` runs when a Query's expression is compiled, and `resolve_key_condition` once its table is known. A
+*slot* is an index into the request's list of values.
 """
 
 from __future__ import annotations
@@ -99,6 +102,7 @@ def _conditions(tree: Condition) -> tuple[_Pattern, ...]:
             continue
         condition = _condition(node)
         if condition is None:
+            # Reported after the loop, so that the errors of all other conditions take precedence.
             invalid_operator = True
         elif found.setdefault(condition[0], condition) is not condition:
             raise _refused("KeyConditionExpressions must only contain one condition per key")
@@ -108,7 +112,7 @@ def _conditions(tree: Condition) -> tuple[_Pattern, ...]:
 
 
 def _condition(node: Condition) -> _Pattern | None:
-    """None for an operator or function that key conditions do not have."""
+    """Return one condition's attribute, operator and slots, or None if keys do not allow its operator."""
     match node:
         case Compare(operator, left, right) if operator != "<>":
             return _comparison(_OPERATORS[operator], left, right)
@@ -120,7 +124,9 @@ def _condition(node: Condition) -> _Pattern | None:
 
 
 def _refused(text: str) -> ApiError:
-    """The older texts have had this label since 2026 (aws-amplify/amplify-category-api#3531; ExtendDB's path_length.rs
+    """Return the error for an invalid key condition.
+
+    DynamoDB's texts have had this prefix since 2026 (aws-amplify/amplify-category-api#3531; ExtendDB's path_length.rs
     and semantics/mod.rs, measured in October and November)."""
     return validation(f"Invalid KeyConditionExpression: {text}")
 
@@ -198,6 +204,8 @@ def _partition_value(
 def _range_conditions(
     keys: KeySchema, given: Mapping[str, RangeCondition], types: Mapping[str, ScalarType], index: str
 ) -> tuple[RangeCondition, ...]:
+    """Return the checked conditions on the sort key, in the schema's order."""
+    # Every partition key attribute has its condition by now. The rest must be on the first sort key attributes.
     wanted = len(given) - len(keys.hash)
     if not wanted:
         return ()

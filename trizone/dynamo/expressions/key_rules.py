@@ -32,6 +32,7 @@ def check_filter_keys(compiled: Compiled, keys: KeySchema) -> None:
 def check_key_paths(compiled: Compiled, table: Table) -> None:
     """No path may lead into a key attribute of the table or of an index, as these are scalars; raises a
     ValidationException."""
+    # These are the attributes with which a path of several steps begins, such as a in a.b.
     nested = compiled.nested_attributes
     if not nested:
         return

@@ -16,7 +16,10 @@ from trizone.dynamo.item import item_size
 from trizone.dynamo.values import AttributeValue, Item, ItemView, dump
 
 EAGER_SYNTAX_BYTES_MAX = 1024
-"""A value's JSON is about 12 bytes longer than its size. Below about 80 values, laziness gains little."""
+"""The most by which an item's JSON may exceed its DynamoDB size for it to be decoded at once.
+
+Each value adds about 12 bytes of syntax, and below about 80 values laziness gains little.
+"""
 
 _MAP_START = b'{"M":'
 _split = msgspec.json.Decoder(dict[str, msgspec.Raw]).decode
@@ -42,6 +45,7 @@ class LazyItem(Mapping[str, AttributeValue]):
 
     def __init__(self, encoded: dict[str, msgspec.Raw], decoded: Item) -> None:
         self._encoded, self._decoded = encoded, decoded
+        # The large maps that `container` has opened, each as {"M": LazyItem}.
         self._maps: Item = {}
 
     def __getitem__(self, name: str) -> AttributeValue:
@@ -82,7 +86,10 @@ class LazyItem(Mapping[str, AttributeValue]):
         return _encode(self._encoded)
 
     def replacing(self, old: Item, new: Item, size: int) -> tuple[LazyItem, int]:
-        """Return this item of `size` with the attributes `new` in place of its attributes `old`, and the new size."""
+        """Return a copy in which the attributes `new` replace the attributes `old`, and the copy's size.
+
+        `size` is that of this item, as DynamoDB counts it.
+        """
         encoded = self._encoded.copy()
         old_bytes = sum([len(encoded.pop(name)) for name in old])
         # Sizing is slow, so it takes the part that is likely to be smaller.

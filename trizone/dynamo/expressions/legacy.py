@@ -74,13 +74,13 @@ def compile_legacy(
 
 
 class ValueSlots:
-    """Collects values, in canonical form, and numbers them."""
+    """Collects a request's canonical values. Trees refer to each by its *slot*, its index in `values`."""
 
     def __init__(self, values: Sequence[AttributeValue] = ()) -> None:
         self.values = list(values)
 
     def take(self, value: AttributeValue) -> tree.Value:
-        """The slot of a value, which is canonical."""
+        """Append a canonical value, and return the tree node that refers to it."""
         self.values.append(value)
         return tree.Value(len(self.values) - 1)
 

@@ -1,4 +1,8 @@
-"""Evaluates the operands of a resolved tree against an item."""
+"""Evaluates the operands of a compiled expression against an item.
+
+A path's `steps` are attribute names and list indexes. `slots` are the request's values, to which `Value` nodes refer by
+index.
+"""
 
 from __future__ import annotations
 
@@ -20,6 +24,7 @@ def value_at(item: ItemView, steps: Sequence[str | int]) -> AttributeValue | Non
     if len(steps) == 1:
         return item.get(name)
     value: Any
+    # A `LazyItem` decodes on demand, and `container` avoids decoding all of a large map for one member.
     if type(item) is LazyItem and type(steps[1]) is str:
         value = item.container(name)
         return value_at(value["M"], steps[1:]) if value and "M" in value else None
@@ -69,7 +74,7 @@ def _computed(operand: Operand, item: ItemView, slots: Sequence[AttributeValue])
 
 
 def incorrect_type() -> ApiError:
-    """An update meets a value of the wrong type in the item."""
+    """Return the error for an update that meets a value of the wrong type in the item."""
     return validation("An operand in the update expression has an incorrect data type")
 
 
@@ -81,6 +86,7 @@ def _size(value: AttributeValue | None) -> AttributeValue | None:
         # UTF-16 code units, as in Java; see ExtendDB/extenddb#60, verified against DynamoDB.
         return {"N": str(len(content.encode("utf-16-le", "surrogatepass")) // 2)}
     if kind == "B":
+        # The decoded length of base64.
         return {"N": str(len(content) * 3 // 4 - content.count("=", -2))}
     if kind in ("L", "M", "SS", "NS", "BS"):
         return {"N": str(len(content))}

@@ -19,6 +19,9 @@
 
 A bracket may open a condition or an operand; what stands inside decides. Rules that can nest are generators that yield
 the rules they need, and `_run` keeps them on a list: 4,096 bytes hold more brackets than Python's stack holds calls.
+
+So `x = yield rule()` reads as a call. The flag `bracket` says that a rule starts right after an opening bracket, where
+a lone operand is allowed too. A *raw* tree still has its placeholders.
 """
 
 from __future__ import annotations
@@ -220,6 +223,7 @@ class _Parser:
         while self._accept(","):
             paths.append(self._path())
         return tuple(paths)
+        # Never reached: it makes this rule a generator like the others.
         yield
 
     # --- operands ---
@@ -257,6 +261,7 @@ class _Parser:
         self._expect("(")
         self._bracketed = None
         inner = yield rule()
+        # In ((x)), the inner pair has just returned the very same object.
         redundant = self._bracketed is not None and self._bracketed is inner
         self._expect(")")
         if redundant:

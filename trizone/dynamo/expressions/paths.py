@@ -51,8 +51,10 @@ class _PathNode:
 
 
 def _enter(place: _PathNode, step: str | int, number: int, path: Steps, seen: Sequence[Steps]) -> _PathNode:
+    """Return the child of `place` for a step of `path`, the path with this `number`. Raises on a clash."""
     below = place.below.get(step)
     if below is None:
+        # A node's children are all names or all list indexes, so comparing with one is enough.
         sibling: Any = next(iter(place.below), step)
         if isinstance(sibling, int) is not isinstance(step, int):
             raise _clash("conflict", seen[place.first], path)

@@ -25,6 +25,7 @@ def prefilter(node: tree.Condition, values: Sequence[AttributeValue]) -> Callabl
         case tree.And(left, right):
             return prefilter(left, values) or prefilter(right, values)
         case tree.Compare("=", tree.Path([*_, str(name)]), tree.Value(slot)):
+            # The bytes "name":{value}, without the outer braces. `slot` is an index into the request's values.
             member = dump({name: values[slot]})[1:-1]
             return lambda body, _size: body.find(member) >= 0
         case (
@@ -41,9 +42,11 @@ def _may_hold(
     node: tree.Condition, values: Sequence[AttributeValue], name: str, label: bytes, body: bytes, size: int
 ) -> bool:
     """Test a condition that fails without its attribute. If the name occurs once, only that value can satisfy it."""
+    # JSON that is barely longer than the item's DynamoDB `size` has few values.
     if len(body) - size <= lazy_item.EAGER_SYNTAX_BYTES_MAX:  # decoding is as fast
         return True
     if (start := body.find(label)) < 0:
         return False
     value = _SHORT_SCALAR.match(body, start + len(label))
+    # Pass the item if the first value is not simple enough to test, if it fits, or if the name occurs again.
     return not value or holds(node, {name: orjson.loads(value[0])}, values) or body.find(label, start + 1) >= 0

@@ -1,4 +1,8 @@
-"""The part of an item that a projection names."""
+"""Extracts the part of an item that a projection names.
+
+An item may be a `LazyItem`, which decodes attributes on demand. Its `dump_only` copies attributes without decoding
+them, and its `container` is a `get` that leaves a large map's members undecoded too.
+"""
 
 from __future__ import annotations
 

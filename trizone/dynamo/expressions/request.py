@@ -68,6 +68,7 @@ def compile_request(operation: str, parameters: Mapping[str, Any]) -> Compiled:
         names=parameters.get("ExpressionAttributeNames"),
         values=parameters.get("ExpressionAttributeValues"),
     )
+    # The only legacy parameter that `check_together` allows beside expressions is KeyConditions.
     return _with_key_conditions(compiled, parameters["KeyConditions"]) if legacy else compiled
 
 
@@ -89,10 +90,12 @@ def check_together(used: list[str], legacy: list[str]) -> None:
 
 
 def _check_placeholders(known: _Parameters, used: list[str], parameters: Mapping[str, Any]) -> None:
+    """Refuse names without any expression, and values without an expression that could use them."""
     if not used and parameters.get("ExpressionAttributeNames") is not None:
         raise request_validation("ExpressionAttributeNames can only be specified when using expressions")
     if used not in ([], ["ProjectionExpression"]) or parameters.get("ExpressionAttributeValues") is None:
         return
+    # GetItem, whose only expression is a projection, has no ExpressionAttributeValues parameter.
     if known.expressions != ("ProjectionExpression",):
         raise request_validation("ExpressionAttributeValues can only be specified when using expressions")
 
@@ -110,6 +113,7 @@ def _compile_legacy(parameters: Mapping[str, Any]) -> Compiled:
 
 
 def _with_key_conditions(compiled: Compiled, conditions: Mapping[str, Any]) -> Compiled:
+    """Add legacy KeyConditions to a Query's compiled expressions. Their values follow the existing ones."""
     slots = ValueSlots(compiled.values)
     return Compiled(
         filter=compiled.filter,

@@ -2,6 +2,9 @@
 
 Checks that depend on a request's values are only collected, in `Resolver.checks` and in DynamoDB's order. A resolved
 tree can therefore be reused with other values.
+
+The *raw* tree is the parser's output, whose function names and numbers of arguments `shape.py` has checked. A *slot* is
+an index into the request's list of values.
 """
 
 from __future__ import annotations
@@ -122,7 +125,7 @@ class Resolver:
         return tree.DeleteFrom(path, value)
 
     def _update_operand(self, operand: raw.Operand) -> tree.Operand:
-        """Uses one stack frame per level, since function calls can nest a few hundred deep."""
+        """Resolve the right side of a SET. It uses one stack frame per level, since calls can nest hundreds deep."""
         if isinstance(operand, raw.RawArithmetic):
             left = self._update_operand(operand.left)
             right = self._update_operand(operand.right)

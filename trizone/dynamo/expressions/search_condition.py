@@ -17,7 +17,10 @@ from trizone.dynamo.values import AttributeValue, Item
 
 
 def search_slots(tree: Condition) -> dict[str, int]:
-    """The slot of each attribute's value. Raises a ValidationException if the condition fits no schema."""
+    """Return for each attribute the *slot* of its value, an index into the request's values.
+
+    Raises a ValidationException if the condition is invalid for any index.
+    """
     found: dict[str, int] = {}
     waiting = [tree]
     while waiting:
@@ -42,7 +45,11 @@ def search_slots(tree: Condition) -> dict[str, int]:
 def resolve_search_condition(
     tree: Condition | None, values: Sequence[AttributeValue], index: Index, types: Mapping[str, ScalarType]
 ) -> Item:
-    """The values that a result must have. Raises a ValidationException unless they fit the index."""
+    """Return the values that a result must have. Raises a ValidationException unless they fit the index.
+
+    The search schema (`index.defined_attributes`) has filter attributes, which a search may omit, and possibly a
+    partition key (`index.keys.hash`), which it must give.
+    """
     if tree is None:
         if index.keys.hash:
             raise validation("SearchConditionExpression must be provided when SearchSchema has a HASH key")

@@ -1,6 +1,8 @@
 """Checks of a raw tree that need neither names nor values: words, functions and where they stand, list indexes.
 
 They run over the whole expression, in the order it is written, before any placeholder is looked up.
+
+The *raw* tree is the parser's output, with #names and :values as they were written.
 """
 
 from __future__ import annotations
@@ -78,8 +80,11 @@ def _check_condition_call(call: raw.RawCall, allowed: dict[str, int]) -> None:
 
 
 def _check_update_operand(operand: raw.Operand, *, inner: bool = False) -> None:
-    """`inner`: the operand is one of a function or of a sum, which may not be list_append (measured, October 2026:
-    ExtendDB, semantics/mod.rs)."""
+    """Check an operand of an update.
+
+    An `inner` one, within a function or a sum, may not be list_append (measured, October 2026: ExtendDB,
+    semantics/mod.rs).
+    """
     match operand:
         case raw.RawPath():
             _check_path(operand)

@@ -44,8 +44,11 @@ def tokenize(text: str) -> list[Token]:
 
 
 def syntax_error(text: str, tokens: list[Token], position: int) -> str:
-    """DynamoDB's text for an unexpected token: it shows the text from the token before to the token after, and blanks
-    only where there is none (measured, October 2026: ExtendDB, syntax_error.rs)."""
+    """Return DynamoDB's message for the unexpected token at `position`.
+
+    It quotes the text from the token before to the token after. Where there is no such token, the quote runs to that
+    end of the text, blanks included (measured, October 2026: ExtendDB, syntax_error.rs).
+    """
     token = tokens[position]
     start = tokens[position - 1].start if position else 0
     end = tokens[min(position + 1, len(tokens) - 1)].end

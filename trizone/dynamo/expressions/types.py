@@ -2,6 +2,9 @@
 
 A compiled expression keeps them as a list of functions from the values, in slot order, to DynamoDB's text or None. They
 run with every request, while the tree that they belong to is cached.
+
+A *slot* is an index into the request's list of values. Each factory below returns a `Check` of the given slots, which
+gives an error message, or None if they are valid.
 """
 
 from __future__ import annotations

@@ -19,6 +19,7 @@ from trizone.dynamo.expressions.tree import Action, Add, Path, Remove, Set, Upda
 from trizone.dynamo.item import ITEM_SIZE_MAX, update_too_large, value_depth, value_size
 from trizone.dynamo.values import NESTING_MAX, AttributeValue, Item, sorted_members, too_deep
 
+# Up to this many actions cannot build a huge result, so their sizes are not tracked.
 _FEW_ACTIONS = 3
 
 
@@ -36,6 +37,7 @@ def apply_update(tree: Update, item: Item, values: Sequence[AttributeValue]) -> 
     """
     # Errors are reported in this order: wrong types, invalid paths, missing attributes.
     few = len(tree) <= _FEW_ACTIONS
+    # One new value for each action. None removes the path, except for SET, where it means a missing operand.
     results = [_result(action, item, values) for action in tree] if few else _bounded_results(tree, item, values)
     paths = tuple([action.path for action in tree])
     if (changed := _with_top_level_values(item, paths, results)) is not None:
@@ -56,7 +58,7 @@ def apply_update(tree: Update, item: Item, values: Sequence[AttributeValue]) -> 
 
 
 def _with_top_level_values(item: Item, paths: Sequence[Path], results: Sequence[AttributeValue | None]) -> Item | None:
-    """The new item in the usual case, which needs no further checks: no path is nested and nothing is removed."""
+    """Return the new item if no path is nested and nothing is removed, which needs no further checks; else None."""
     changed = item.copy()
     for index, result in enumerate(results):
         steps = paths[index].steps
@@ -85,7 +87,10 @@ def creates_item(tree: Update) -> bool:
 
 
 def _bounded_results(tree: Update, item: Item, values: Sequence[AttributeValue]) -> list[AttributeValue | None]:
-    """Hundreds of actions may each copy one large attribute, so this stops once the collections alone are too large."""
+    """Return each action's result, but raise as soon as those other than strings and numbers exceed an item's size.
+
+    Hundreds of actions could otherwise each copy one large attribute.
+    """
     results, size = [], 0
     for action in tree:
         results.append(result := _result(action, item, values))
@@ -158,6 +163,7 @@ class _Draft:
 
     def __init__(self, item: Item) -> None:
         self._item = dict(item)
+        # All three are keyed by the path of a map or list. The empty path is the item.
         self._copies: dict[tuple[str | int, ...], Any] = {(): self._item}
         self._removed: dict[tuple[str | int, ...], list[int]] = {}
         self._appended: dict[tuple[str | int, ...], list[tuple[int, AttributeValue]]] = {}

@@ -2,6 +2,8 @@
 
 DynamoDB checks this before the condition and without reading the item. The costs are those that AWS's fidelity tests
 measure, and dynoxide's for a list index. No source measures `list_append`; it counts as `if_not_exists` does.
+
+A value's *slot* is its index in the request's list of values. The sizes below are in bytes.
 """
 
 from __future__ import annotations

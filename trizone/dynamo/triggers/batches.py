@@ -1,4 +1,7 @@
-"""What a function is called with, and what can come of the call."""
+"""The batches of stream records that a trigger passes to its function, and the possible outcomes of a call.
+
+An *attempt* is a failed call that counts against the trigger's limit on retries.
+"""
 
 from __future__ import annotations
 
@@ -16,7 +19,7 @@ BATCH_BYTES_MAX: Final = 6_000_000
 
 
 class Record(msgspec.Struct, frozen=True, array_like=True):
-    """A stream record. `sequence` is also its position, `key` a hash of its item's key, `json` what the sink gets."""
+    """A stream record. `sequence` is also its position, `key` a hash of its item's key, `json` its form in events."""
 
     sequence: str
     time_ms: int
@@ -25,8 +28,8 @@ class Record(msgspec.Struct, frozen=True, array_like=True):
 
     @classmethod
     def of(cls, sequence: str, time_ms: int, keys: bytes, shown: dict[str, Any]) -> Record:
-        """`keys` is the canonical JSON of the key attributes."""
-        return cls(sequence, time_ms, crc32(keys), msgspec.Raw(orjson.dumps(shown)).copy())  # orjson allocates more
+        """Build a record. `keys` is the canonical JSON of its key, and `shown` the record as the function sees it."""
+        return cls(sequence, time_ms, crc32(keys), msgspec.Raw(orjson.dumps(shown)).copy())  # frees spare capacity
 
 
 class RecordBatch(msgspec.Struct, frozen=True):

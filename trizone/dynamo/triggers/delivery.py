@@ -103,6 +103,7 @@ class Delivery:
                     self._halve()
                 return None
             batch.attempts += 1
+            # `UNLIMITED` is -1, so this means that there is a limit and it is exceeded.
             if UNLIMITED < self._mapping.retries_max < batch.attempts:
                 return self._give_up(len(batch.records), RETRIES_EXHAUSTED, now_ms)
         batch.pauses += 1

@@ -1,4 +1,4 @@
-"""Failure records, which say where the records are that a mapping gave up."""
+"""Failure records, which identify the stream records that a trigger (a Lambda event source mapping) gave up on."""
 
 from __future__ import annotations
 
@@ -18,7 +18,10 @@ TRIMMED: Final = "RecordsTrimmed"
 
 
 class Failure(msgspec.Struct, frozen=True, omit_defaults=True):
-    """Times are in milliseconds since the epoch. Without records, the first and last are the time of the failure."""
+    """A range of `size` records of one shard that was given up, for the reason in `condition`.
+
+    Times are in milliseconds since the epoch. Without records, the first and last are the time of the failure.
+    """
 
     condition: str
     shard: str
@@ -61,11 +64,11 @@ class Failure(msgspec.Struct, frozen=True, omit_defaults=True):
 
     @property
     def id(self) -> str:
-        """Sorts by the age of the records, and is the same if they fail again after a takeover."""
+        """A key that sorts by the records' age, and is the same if another consumer takes over and fails them again."""
         return f"{self.first_ms:015d} {self.shard} {self.first_sequence} {self.last_sequence}"
 
     def shown(self, mapping: EventSourceMapping) -> dict[str, Any]:
-        """As Lambda sends it to a failure destination, and with the `error`."""
+        """Return the JSON that Lambda sends to a failure destination, with `error` added."""
         shown = {
             "requestContext": {
                 "requestId": self.request_id,

@@ -15,7 +15,7 @@ import orjson
 DEPTH_MAX: Final = 72
 """An item has 32 levels, of which each takes two in an event."""
 LIST_TESTS_MAX: Final = 16
-"""Each may have to look at all elements of a list or set, and an item can have over 100,000."""
+"""The most conditions on lists and sets. Each may look at all elements, and an item can have over 100,000."""
 
 _Test: TypeAlias = Callable[[Any], bool]
 _MISSING: Final = object()
@@ -29,7 +29,7 @@ class PatternError(ValueError):
 
 
 def compile_filters(patterns: Sequence[str]) -> Callable[[dict[str, Any]], bool]:
-    """Whether a record of an event matches one of the patterns. Raises PatternError."""
+    """Return a test of whether an event's record matches one of the patterns. Raises PatternError."""
     compiler = _PatternCompiler()
     tests = [compiler.of_object(_parsed(pattern)) for pattern in patterns]
     return lambda record: any(test(record) for test in tests)
@@ -63,6 +63,10 @@ class _PatternCompiler:
         return tests[0] if len(tests) == 1 else lambda parent: all(test(parent) for test in tests)
 
     def _of_member(self, name: str, wanted: Any, path: tuple[str, ...]) -> _Test:
+        """Return a test of an object for one member of a pattern.
+
+        `parts` lists the candidates in the event's value, of which one must pass.
+        """
         if name == "$or":
             if not isinstance(wanted, list) or len(wanted) < 2:
                 raise PatternError("$or needs a list of at least two patterns.")
@@ -80,6 +84,7 @@ class _PatternCompiler:
         return lambda parent: any(map(test, parts(parent[name]))) if name in parent else if_missing
 
     def _of_leaf(self, wanted: list[Any], path: tuple[str, ...]) -> _Test:
+        """Return a test of a scalar against a list of alternatives: plain values, or rules with an operator."""
         tests = [_of_rule(each) for each in wanted if isinstance(each, dict)]
         if values := [each for each in wanted if not isinstance(each, dict)]:
             tests.append(_one_of(values))
@@ -90,7 +95,7 @@ class _PatternCompiler:
 
 
 def _further_texts(rule: Any) -> int:
-    """A list of prefixes or suffixes is tried one by one."""
+    """Return how many extra tests a rule costs, since a list of prefixes or suffixes is tried one by one."""
     match rule:
         case {"anything-but": {"prefix": list(texts)} | {"suffix": list(texts)}}:
             return len(texts) - 1
@@ -108,6 +113,7 @@ def _at_dotted(parent: dict[str, Any], name: str) -> Iterator[Any]:
 
 
 def _elements(value: Any) -> Iterator[Any]:
+    """Yield the elements of a list, flattening nested lists."""
     for each in value:
         if isinstance(each, list):
             yield from _elements(each)
@@ -116,21 +122,21 @@ def _elements(value: Any) -> Iterator[Any]:
 
 
 def _objects(value: Any) -> Sequence[dict[str, Any]]:
-    """A missing object counts as an empty one, in which `exists: false` matches."""
+    """Return the objects in a value. A missing object counts as an empty one, in which `exists: false` matches."""
     if isinstance(value, list):
         return [each for each in _elements(value) if isinstance(each, dict)] or ({},)
     return (value if isinstance(value, dict) else {},)
 
 
 def _leaves(value: Any) -> Sequence[Any]:
-    """An object is no leaf, so as on Lambda it counts as missing."""
+    """Return the scalars in a value, or `_MISSING` if it has none. As on Lambda, an object counts as missing."""
     if isinstance(value, list):
         return [each for each in _elements(value) if not isinstance(each, dict)] or (_MISSING,)
     return (_MISSING if isinstance(value, dict) else value,)
 
 
 def _one_of(values: list[Any]) -> _Test:
-    """Lambda compares numbers as text, so 300 is not 300.0."""
+    """Return a test for equality with one of the values. Lambda compares numbers as text, so 300 is not 300.0."""
     if any(isinstance(each, list) for each in values):
         raise PatternError("A list of values cannot contain a list.")
     wanted = {(type(each), each) for each in values}
@@ -148,6 +154,7 @@ def _of_rule(rule: dict[str, Any]) -> _Test:
             return lambda value: value is not _MISSING and not test(value)
         case [("prefix" | "suffix" as name, {"equals-ignore-case": str(text), **rest})] if not rest:
             part, holds = text.casefold(), _TEXT_TESTS[name]
+            # Only the end that is compared gets case-folded, not all of a long value.
             cut = slice(len(part)) if name == "prefix" else slice(-len(part), None) if part else slice(0)
             return lambda value: isinstance(value, str) and holds(value[cut].casefold(), part)
         case [("prefix" | "suffix" | "equals-ignore-case" as name, str(text))]:
@@ -169,9 +176,11 @@ def _of_texts(name: str, texts: list[str]) -> _Test:
 
 
 def _excluded(excluded: Any) -> _Test:
+    """Return a test for what an anything-but rule excludes: plain values, or texts under one nested operator."""
     name, given = next(iter(excluded.items())) if isinstance(excluded, dict) and len(excluded) == 1 else ("", excluded)
     values = given if isinstance(given, list) else [given]
     are_texts = all(isinstance(each, str) for each in values)
+    # `given is excluded` if there was no nested operator.
     if values and given is excluded and (are_texts or all(map(_is_number, values))):
         return _one_of(values)
     if values and are_texts and (name == "equals-ignore-case" or (name in _TEXT_TESTS and all(values))):

@@ -10,7 +10,7 @@ UNLIMITED: Final = -1
 
 
 class EventSourceMapping(msgspec.Struct, frozen=True, omit_defaults=True):
-    """As the catalog keeps it. The options and their defaults are those of Lambda's CreateEventSourceMapping."""
+    """A trigger as the catalog stores it, with the options and defaults of Lambda's CreateEventSourceMapping."""
 
     uuid: str
     stream_arn: str
@@ -19,7 +19,7 @@ class EventSourceMapping(msgspec.Struct, frozen=True, omit_defaults=True):
     modified: float = 0.0  # seconds since the epoch
     enabled: bool = True
     local: bool = False
-    """Routers leave it to `trizone trigger run` or to a test, which have the function's code."""
+    """If set, the cluster does not run it. `trizone trigger run` or a test does, which has the function's code."""
     batch_size: int = 100
     batching_window_s: int = 0
     parallelization: int = 1
@@ -35,14 +35,14 @@ class EventSourceMapping(msgspec.Struct, frozen=True, omit_defaults=True):
     tags: tuple[tuple[str, str], ...] = ()
 
     def delivers_like(self, other: EventSourceMapping) -> bool:
-        """Whether the two differ only in what is shown."""
+        """Return whether the two mappings differ only in fields that do not affect delivery."""
         return (
             msgspec.structs.replace(other, modified=self.modified, tags=self.tags, on_failure=self.on_failure) == self
         )
 
     @property
     def function_name(self) -> str:
-        """With its version or alias, if it has one."""
+        """The function's name, with its version or alias if it has one."""
         return self.function_arn.split(":", 6)[-1]
 
     @property

@@ -1,4 +1,8 @@
-"""A mapping's lease, checkpoint and status. They are one stored value, so a checkpoint is saved only by the owner."""
+"""The stored progress of a trigger (an event source mapping): its lease, checkpoint and status.
+
+One consumer at a time, the *owner* of the lease, runs the trigger. All three are one stored value, so only the owner
+can save a checkpoint.
+"""
 
 from __future__ import annotations
 
@@ -13,9 +17,10 @@ READ_FAILED: Final = "PROBLEM: The stream cannot be read"
 
 
 class MappingProgress(msgspec.Struct, frozen=True, omit_defaults=True):
-    """`version` rises with each save, and the `owner` saves every few seconds. An empty one has released the lease.
+    """The progress of one trigger.
 
-    `positions` are those of a `ShardCursor`. `result` is Lambda's LastProcessingResult: a problem that lasts in any
+    `version` rises with each save, and the `owner` saves every few seconds. It is "" once the lease is released.
+    `positions` say where each shard resumes. `result` is Lambda's LastProcessingResult: a problem that lasts in any
     shard, or else that of the `last_call`. `error` is the last one, at the time `error_ms`, even if calls have
     succeeded since. `handled` and `dropped` count records, and `failures` failure records.
     """

@@ -26,7 +26,7 @@ class TumblingWindow:
         start_ms = first.time_ms - first.time_ms % length_ms
         self.first, self.end_ms = first, start_ms + length_ms
         self.earliest_ms = start_ms - SKEW_MAX_S * 1000
-        """An earlier time shows that a wrong clock has dated the window, which then ends."""
+        """A later record dated before this shows that a wrong clock dated the window, which then ends."""
         self.is_too_large = False
         self._state: object = {}
         self._members = {
@@ -45,7 +45,7 @@ class TumblingWindow:
         return {**self._members, "state": self._state, **flags}
 
     def after(self, outcome: Outcome) -> Outcome:
-        """Keep the state that a call with records has returned. A call without one has failed."""
+        """Keep the state that a call with records returned, and return its outcome: `Raised` if it had no state."""
         if not isinstance(outcome, Returned):
             return outcome
         try:

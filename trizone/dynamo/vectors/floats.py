@@ -1,4 +1,7 @@
-"""Converts between lists of numbers and packed vectors, which are little-endian 32-bit floats."""
+"""Converts between lists of numbers and packed vectors, which are little-endian 32-bit floats.
+
+A `VectorSpace` has a vector index's attribute name and number of dimensions.
+"""
 
 from __future__ import annotations
 
@@ -15,7 +18,7 @@ _INVALID: Final = "One or more parameter values were invalid. Invalid"
 
 
 def packed(elements: Sequence[AttributeValue]) -> bytes | None:
-    """Canonical values, each rounded to the nearest float. None if one is no number, or is beyond a float's range."""
+    """Pack number values, each rounded to the nearest float. Return None if one is no number or is out of range."""
     try:
         return struct.pack(f"<{len(elements)}f", *[float(element["N"]) for element in elements])
     except (KeyError, OverflowError):

@@ -18,7 +18,7 @@ _NO_VALUE: Final = bytes(HASH_SIZE)
 
 
 def filter_hash(value: AttributeValue | None) -> bytes:
-    """Equal for equal canonical values. What is absent or no scalar matches no search."""
+    """Return the hash by which searches compare a value. A missing or non-scalar value matches no search."""
     for kind, content in (value or {}).items():
         if kind in ("S", "N", "B"):
             return partition_hash(kind, content)
@@ -26,7 +26,7 @@ def filter_hash(value: AttributeValue | None) -> bytes:
 
 
 def row_body(space: VectorSpace, vector: bytes, others: Item) -> bytes:
-    """`others` are the projected attributes without the vector."""
+    """Return a row's body, from the packed vector and the `others` among the projected attributes."""
     return b"".join((vector, *[filter_hash(others.get(name)) for name in space.schema], dump(others)))
 
 
