@@ -60,6 +60,7 @@ def apply_change(membership: Membership, change: Change) -> Membership:
             if set(voters) == set(membership.voters):
                 raise ValueError("these are the voters already")
             joint = replace(membership, version=version, voters=voters, old_voters=membership.voters)
+            # A full voter also keeps the applied state. Voters that keep only the log could not serve.
             if not joint.full_voters:
                 raise ValueError("a partition keeps a full voter")
             return joint

@@ -59,6 +59,7 @@ class NodeContact:
             return
         for sent in self._leads.values():
             sent.withdraw(self._partition)
+        # `leader` is a replica's id, or 0 if no leader is known.
         followed = self._follows.get(self._node_of(leader))
         if leader and followed is not None:
             followed.followed(self._partition, now)
@@ -72,6 +73,7 @@ class NodeContact:
         """
         before = self._membership
         if epoch:
+            # `replicas()` lists only voters. So former learners are withdrawn too, and enrolled afresh below.
             stay = set(before.replicas()) & {member.replica for member in membership.members}
             for member in before.members:
                 beats = self._leads.get(self._node_of(member.replica))
@@ -90,6 +92,7 @@ class NodeContact:
                 beats.enrol(self._partition, epoch)
 
     def _node_of(self, replica: int) -> int:
+        """Return the id of the replica's node, or 0 if it is unknown."""
         if node := self._nodes.get(replica):
             return node
         member = self._membership.member(replica)

@@ -2,6 +2,8 @@
 
 The replica does no I/O. Its host, the *shell*, performs the effects in the order that `Effects` documents. An epoch is
 Raft's term, and a position is its log index.
+
+A *lane* is the shell's stream of Appends to one peer. The `Contact` is the replica's link to its node's heartbeats.
 """
 
 from __future__ import annotations

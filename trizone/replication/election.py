@@ -1,6 +1,10 @@
 """Counts the votes of one election for its candidate, and decides whether a restarted voter's vote is reliable.
 
 `elections.py` has the rules that use these classes. An epoch is Raft's term.
+
+A leader serves reads under a *lease* that its followers confirm. Each vote reports how long the voter's last
+confirmation still runs, and the winner must wait that out before it serves. `NEVER` is minus infinity. During a change
+of members there are two sets of voters, and `membership.replicas()` lists both.
 """
 
 from __future__ import annotations

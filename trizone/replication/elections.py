@@ -6,6 +6,11 @@ over to a *full* voter.
 
 The host calls the methods that return `Effects`. Those that take an `EffectsBuilder` are steps of another call, such as
 `Replica.step` or `Replica.tick`.
+
+Replica id 0 means nobody, as a leader, a vote or a `successor` (the target of a hand-over). `state.leading` is set only
+on a leader, and `state.ballot` only while votes or pre-votes are being collected. A vote is *doubtful* if the voter has
+restarted and may have lost the end of its log; it then counts only in a unanimous election. Each vote also reports what
+is left of the lease that the voter last confirmed, which the winner must wait out.
 """
 
 from __future__ import annotations
@@ -138,6 +143,7 @@ class Elections:
     def step_vote_reply(self, reply: VoteReply, now: float, effects: EffectsBuilder) -> None:
         """Count a vote or a pre-vote. With a majority of pre-votes, campaign; with one of votes, lead."""
         state = self._state
+        # A granted pre-vote echoes the epoch that this replica proposed, which is no sign of a newer one.
         if reply.epoch > state.epoch and not (reply.pre and reply.granted):
             transitions.raise_epoch(state, reply.epoch, now, effects)
         if state.leading is not None:

@@ -1,6 +1,11 @@
 """The follower's half of log replication: accepts or rejects a leader's Append (Raft's AppendEntries).
 
 `Replica.step` calls `step_append`. An epoch is Raft's term, and a position is its log index.
+
+An Append is `lowest` if the leader offers nothing earlier, so a follower that rejects it needs a snapshot. A *log
+replica* (`state.log_only`) keeps the log but applies nothing; `message.held` tells it how far it may trim.
+`state.matched` is how far this log is known to equal the leader's. `state.leader` is 0 while none is known, and
+`state.ballot` is set while this replica campaigns.
 """
 
 from __future__ import annotations
@@ -59,6 +64,7 @@ def _accept(state: State, message: Append, effects: EffectsBuilder) -> tuple[boo
             transitions.reset_log(state, previous, message.previous_epoch, message.membership, effects)
             transitions.commit_to(state, previous)
             return True, previous, 0
+        # Tell the leader the last position at which the logs may still agree, so that it can skip whole epochs.
         match = max(state.commit, state.log.last_not_above(previous - 1, message.previous_epoch))
         return False, match, state.log.epoch_at(match) or 0
     for index, entry in enumerate(message.entries):

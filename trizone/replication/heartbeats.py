@@ -148,6 +148,7 @@ class LeaderBeats:
         self.last_answer_at = now
         refused: dict[int, float] = {}
         for (partition,) in _ID.iter_unpack(reply.unfollowed):
+            # `first` is the first beat that listed the pair. The default makes a withdrawn partition fail the test.
             epoch, first = self._enrolled.get(partition, (0, reply.sequence + 1))
             if first <= reply.sequence:
                 refused[partition] = self.confirmed_at(partition, epoch)
@@ -164,6 +165,7 @@ class LeaderBeats:
     def confirmed_at(self, partition: int, epoch: int) -> float:
         """Return the sending time of the latest beat whose reply confirmed the pair, or `NEVER`."""
         enrolled = self._enrolled.get(partition)
+        # Nothing is confirmed in another epoch, or until a beat that listed the pair has been answered.
         if enrolled is None or enrolled[0] != epoch or enrolled[1] > self._answered_sequence:
             return NEVER
         return self._refused.get(partition, self._answered_sent_at)

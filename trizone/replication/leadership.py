@@ -8,6 +8,10 @@ Invariants:
 - Once `successor` is set, it neither reads nor writes until the epoch ends. It sends `HandOver` only after
   `old_leases_expired`, so that the successor need not wait for leases older than this leader's.
 - Only flushed copies of an entry count towards a majority, including the leader's own.
+
+Each peer's `Progress` has Raft's `next` and `match` positions (log indexes); `match` is 0 until the peer acknowledges
+something in this epoch. Its state is "probing" while the leader looks for where their logs agree, "replicating" after
+that, and "installing" while it needs a snapshot. The *shell* is the host that does the I/O.
 """
 
 from __future__ import annotations
@@ -85,6 +89,7 @@ class Leadership:
 
         The quorum timeout still counts from the last contact with the previous voters.
         """
+        # The current time is not known here, so the leader counts itself as of its peers' latest confirmation.
         last = max(map(self._confirmed_at, self._progress), default=NEVER)
         self._majority_heard_at = max(self._majority_heard_at, self._majority_confirmed_at(last))
         self._membership = membership
@@ -221,7 +226,11 @@ class Leadership:
         return self._membership.is_log_only(peer) and peer in self._membership.learners
 
     def _skipped_by_log_replica(self, commit: int) -> int:
-        """Return the last position that a new log replica may skip. It takes over what its predecessor had to keep."""
+        """Return the last position that a new log replica may skip.
+
+        If another log replica votes, it may have the only second copy of some entries, and the new one must take those
+        over.
+        """
         has_predecessor = any(map(self._membership.is_log_only, self._membership.voters))
         return min(commit, self._on_two_full_voters(commit)) if has_predecessor else commit
 
@@ -233,6 +242,7 @@ class Leadership:
 
         def second_highest(voters: tuple[int, ...]) -> int:
             full = (voter for voter in voters if not self._membership.is_log_only(voter))
+            # The two zeros make the result 0 if there are fewer than two full voters.
             return sorted([0, 0, *(own if voter == self.replica else self.match_of(voter) for voter in full)])[-2]
 
         return min(map(second_highest, self._membership.sets()))

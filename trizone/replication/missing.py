@@ -36,6 +36,7 @@ class SnapshotNeed:
             self.wanted = max(message.previous_position, self.wanted or 0)
         elif self.wanted is None:
             return None
+        # This Append shows no gap to the leader's log, so only missing or damaged state still needs a snapshot.
         else:
             self.stop_catching_up()
         return None if self.wanted is None else Install(message.sender, self.wanted)

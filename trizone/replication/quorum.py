@@ -29,5 +29,6 @@ def is_majority(membership: Membership, replicas: Container[int]) -> bool:
 
 
 def _reached(voters: tuple[int, ...], value_of: Callable[[int], Number]) -> Number:
+    """Return the lower median of the voters' values, which is the greatest that more than half have reached."""
     values = sorted(map(value_of, voters))
     return values[(len(values) - 1) // 2]

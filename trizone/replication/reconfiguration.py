@@ -1,6 +1,9 @@
 """Starts a change of a Raft group's members, by appending the new membership to the leader's log.
 
 A change of voters passes through a joint membership (Raft §6), which `transitions.continue_change` ends.
+
+`Promote` is the change that sets the voters. `match_of` is the last log position that a peer has acknowledged to this
+leader, or 0 if it has acknowledged nothing.
 """
 
 from __future__ import annotations

@@ -12,6 +12,10 @@ Invariants (each is asserted here, or checked by the property tests after every 
 - Up to `matched`, a follower's log equals that of its epoch's leader. It accepts no commit position beyond that.
 - Entries before the log's first position are committed and in a snapshot. A replica that has not applied them *lacks
   its state*: it votes and acknowledges, since its log is intact, but it neither campaigns nor applies.
+
+`durable` is the last flushed position, and `applying` the last one given to the shell to apply. `leading` is set only
+on a leader, and `ballot` only during a campaign. `transitions.finish` builds the effects, and adds the entries that can
+now be applied.
 """
 
 from __future__ import annotations
@@ -57,6 +61,7 @@ class Replica(State):
             self.elections.tick_leader(self.leading, now, effects)
         elif self.election_deadline is not None and now >= self.election_deadline:
             if self.hears_leader(now):
+                # The leader is alive. From here on the node's heartbeats watch it, so no timer is needed.
                 self.ballot, self.election_deadline = None, None
             else:
                 self.elections.start_pre_vote(now, effects)

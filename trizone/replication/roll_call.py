@@ -55,6 +55,7 @@ class RollCall:
         if len(counts) < _COUNTS.size:
             self.answered.add(peer)
             return not self.has_forgotten
+        # `own_run` and `own_flushes` are what the peer has heard of this process.
         run, at_start, flushes, own_run, own_flushes = _COUNTS.unpack_from(counts)
         self._compare(own_run, own_flushes)
         known_run, known = self.heard.get(peer, _NOTHING)

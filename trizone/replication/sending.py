@@ -21,7 +21,10 @@ class Sending:
         self._state = state
         self._elections = elections
         self.starts_with_snapshot = False
-        """Whether a full replica with an empty log is to fetch a snapshot, although this log is whole."""
+        """Whether a peer with an empty log must fetch a snapshot although this log is untrimmed.
+
+        The shell sets it. It does not apply to log replicas, which keep no state.
+        """
 
     @property
     def installing_peers(self) -> tuple[int, ...]:

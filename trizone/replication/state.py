@@ -66,6 +66,7 @@ class State:
         """The last position that is flushed to the local log."""
         assert applied <= self.durable, "applied what the log does not hold"
         if log_only:
+            # It has no state that could be missing, so everything before its log counts as applied.
             applied = self.applied = self.log.first_position - 1
         self.snapshot_need = SnapshotNeed.at_start(applied, self.log.first_position)
         self.commit = max(self.commit, self.log.first_position - 1)
@@ -218,6 +219,7 @@ class State:
         if self.leading.successor:
             wanted.append(self.leading.hand_over_deadline)
         elif self.leading.must_hand_over:
+            # A time in the past, so that the hand-over starts at the next opportunity.
             wanted.append(self.leading.elected_at)
         return min(wanted, default=None)
 

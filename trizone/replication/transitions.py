@@ -2,6 +2,10 @@
 
 The functions change the state in place, and add work for the host (the *shell*) to `effects`. The replica's event
 handlers end with `finish`. An epoch is Raft's term, and a position is its log index.
+
+`state.leading` is set only on a leader, and its `successor` is nonzero while it transfers leadership. `state.history`
+tracks the memberships in the log, and `state.contact` is the link to the node's heartbeats. The log is flushed up to
+`durable`, given to the shell to apply up to `applying`, and known to equal the leader's up to `matched`.
 """
 
 from __future__ import annotations
@@ -40,6 +44,7 @@ def set_role(state: State, role: Role, epoch: int, leader: int, now: float, effe
     """Record role, epoch and leader, and report any change to the shell and the heartbeats."""
     assert epoch >= state.epoch, "epochs never fall"
     if epoch > state.epoch:
+        # Only committed entries are certain to be in the new leader's log.
         state.matched = state.known_commit = state.commit
     if (role, epoch, leader) != (state.role, state.epoch, state.leader):
         effects.role_changed = True
@@ -96,6 +101,7 @@ def continue_change(state: State, leading: Leadership, effects: EffectsBuilder) 
     """
     if not leading.old_leases_expired or leading.successor:
         return
+    # Both the latest membership and this leader's first entry must be committed.
     if state.commit < max(state.history.position, leading.first_of_epoch):
         return
     if state.membership.joint and not state.log_only:

@@ -12,7 +12,7 @@ from trizone.replication.state import State
 
 
 class Freshness:
-    """What is known about one replica."""
+    """The latest time at which one replica is known to have been level."""
 
     def __init__(self) -> None:
         self.serves_until = NEVER
@@ -26,10 +26,13 @@ class Freshness:
         if self._awaited is not None and state.applied >= self._awaited[1]:
             self._level_at = max(self._level_at, self._awaited[0])
             self._awaited = None
+        # The last contact with a leader: a heartbeat that this node answered, or the moment it began to follow.
         heard_at = state.contact.answered_at()
         if state.follows(state.epoch):
             heard_at = max(heard_at, state.followed_at)
+        # The highest commit position that it has heard of, even if its own log does not reach that far.
         committed = max(state.commit, state.known_commit, state.leader_commit)
+        # A leader that has applied the first entry of its epoch (term) has all that earlier leaders committed.
         if state.leading is not None and state.applied >= state.leading.first_of_epoch:
             # Also without a lease: after a short stall, only the leader has a client's latest write.
             self._level_at = max(self._level_at, state.leading.confirmed_at(now))
