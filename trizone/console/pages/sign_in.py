@@ -16,7 +16,7 @@ def sign_in_page(sign_ins: SignIns, refusal: str) -> None:
 
     async def submit() -> None:
         with problem.catching():
-            # These three go into HTTP headers, which limits their characters. The secret is never sent.
+            # These three go into HTTP headers, which limits their characters. The secret only signs.
             check_sign_in({field.props["label"]: field.value.strip() for field in (key, token, region)})
             credentials = [field.value.strip() for field in (key, secret, token)]
             session = ConsoleSession(sign_ins.anonymous.endpoint, region.value.strip(), credentials)
