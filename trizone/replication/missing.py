@@ -36,8 +36,8 @@ class SnapshotNeed:
             self.wanted = max(message.previous_position, self.wanted or 0)
         elif self.wanted is None:
             return None
-        # This Append shows no gap to the leader's log, so only missing or damaged state still needs a snapshot.
         else:
+            # The leader's log may suffice now, so only missing or damaged state still needs a snapshot.
             self.stop_catching_up()
         return None if self.wanted is None else Install(message.sender, self.wanted)
 
