@@ -39,6 +39,7 @@ async def serve(settings: RouterSettings, stop: asyncio.Event) -> None:
     router: Router | None = None
 
     async def isolation() -> str:
+        """Return why the router reaches no storage node, for the health check, or "" if there is no problem."""
         return "" if router is None else await router.reachability.problem()
 
     status = StatusServer(registry, lambda: router is not None and router.ready, isolation=isolation)
@@ -46,6 +47,7 @@ async def serve(settings: RouterSettings, stop: asyncio.Event) -> None:
         await status.start(settings.metrics_listen)
         keyring = read_keyring(settings.key_file) if settings.key_file else None
         known_keys = read_credentials(settings.credentials_file) if settings.credentials_file else ()
+        # How the container image's start command started this process, or "" if it did not.
         start = image_start(os.environ)
         router = Router(
             settings,
@@ -77,6 +79,7 @@ async def serve(settings: RouterSettings, stop: asyncio.Event) -> None:
 
 async def _unless(stop: asyncio.Event, router: Router) -> bool:
     """Start the router, which may wait indefinitely for a catalog. Returns False if `stop` is set first."""
+    # The launcher may pass a pipe, which it closes once its routers are to serve the shared endpoint.
     gate = _closed(int(os.environ[GATE_VARIABLE])) if GATE_VARIABLE in os.environ else None
     starting = asyncio.create_task(router.start(container=bool(image_start(os.environ)), gate=gate))
     stopping = asyncio.create_task(stop.wait())
@@ -92,7 +95,7 @@ async def _unless(stop: asyncio.Event, router: Router) -> bool:
 
 
 def _closed(pipe: int) -> asyncio.Future[None]:
-    """Done when the other end of the pipe is closed."""
+    """Return a future that is done when the other end of the pipe is closed."""
     loop = asyncio.get_running_loop()
     closed: asyncio.Future[None] = loop.create_future()
 
@@ -106,7 +109,7 @@ def _closed(pipe: int) -> asyncio.Future[None]:
 
 
 def main() -> int:
-    """Run the process; its exit code."""
+    """Run the process, and return its exit code."""
     return run_service("router", RouterSettings, serve)
 
 

@@ -24,6 +24,7 @@ class RouterMetrics(Collector):
         info.add_metric((router.region,), 1)
         yield info
         yield from router.requests.collect()
+        # Deleted tables are forgotten only now, after their final counts have been reported.
         router.requests.keep_only(router.catalog.topology.table_named)
         yield from router.faults.events.collect()
         refusals = CounterMetricFamily(
@@ -70,6 +71,7 @@ def _omitted_lines(router: Router) -> Metric:
 
 
 def _overload(router: Router) -> Iterable[Metric]:
+    """Yield the metrics of the request queue, of unsent replies, and of the intake: the memory for arriving bodies."""
     queue, intake, replies = router.queue, router.intake, router.replies
     refusals = CounterMetricFamily(
         "trizone_router_overload_refusals", "Requests that were refused for overload.", labels=("reason",)

@@ -23,7 +23,10 @@ class ControlPlaneLimit:
         self._rate, self._limits = 0, Limits()
 
     def limited(self, api: Api) -> Api:
-        """The API, with those operations behind the limit."""
+        """Return the API with its control-plane operations behind the limit.
+
+        Only DynamoDB and its Streams, which have no `prefix`, are limited.
+        """
         return api if api.prefix else replace(api, specs=LazyMapping(api.specs, lambda name: self._spec(api, name)))
 
     def _spec(self, api: Api, name: str) -> OperationSpec:
@@ -31,10 +34,13 @@ class ControlPlaneLimit:
         return replace(spec, plan=partial(self._plan, spec.plan)) if spec.plane == "control" else spec
 
     def _plan(self, plan: Planner, body: dict[str, Any], context: RequestContext) -> Plan:
+        """Take a token from the bucket, and plan the request. Raises ApiError if the bucket is empty."""
         policy = policy_of(context.catalog.topology)
+        # In this mode the cluster throttles as DynamoDB does.
         if policy.mode == "dynamodb":
             if self._rate != (rate := policy.control_plane_requests_per_second):
                 self._rate, self._limits = rate, Limits(requests_per_second=rate)
+            # `Limits` has a bucket for each client address. All requests share the one for "".
             if not self._limits.take("", context.clock.boottime()):
                 raise control_plane_throttled()
         return plan(body, context)

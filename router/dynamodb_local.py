@@ -17,7 +17,11 @@ _log = logging.getLogger(__name__)
 
 
 def health_answer(received: HttpRequest, usual: HttpResponse, *, keeps_root: bool) -> HttpResponse:
-    """Replaces the `usual` answer to a request for no API: health checks written for DynamoDB Local wait for 400."""
+    """Return the answer to a request that is for no API, in place of the `usual` one.
+
+    Health checks written for DynamoDB Local wait for a 400, so most GET and HEAD requests get that. The root page keeps
+    its 200 for browsers, for requests with `HEALTH_HEADER`, and for everybody if `keeps_root`.
+    """
     is_root = received.method == b"GET" and usual.status == 200
     asks_health = HEALTH_HEADER.encode() in received.headers
     if received.method not in (b"GET", b"HEAD") or (
@@ -34,7 +38,7 @@ def health_answer(received: HttpRequest, usual: HttpResponse, *, keeps_root: boo
 
 
 def watching_keys(handle: Handle) -> Handle:
-    """`handle`, with one warning when a second access key appears."""
+    """Wrap `handle` so that it logs one warning when a second access key appears."""
     first, warned = "", False
 
     def watched(request: HttpRequest, respond: Respond) -> None:

@@ -187,6 +187,7 @@ class Gateway:
     def _start(self, received: HttpRequest, operation: Operation, handler: RequestHandler) -> None:
         """Authorize and plan a valid request, and start to execute the plan. Raises ApiError."""
         if operation.is_audited:
+            # The operations that this one runs in turn name it as their cause in the audit log.
             handler.context.invoke = partial(self.invoke, cause=received)
         if (self.feed.watched or self.usage.watched) and operation.spec.members is not None:
             handler.context.executor = CallTap(self.executor)  # observes the calls, for the feeds
@@ -291,6 +292,7 @@ class Gateway:
         finally:
             if (change := route.change_of(received)) is not None:
                 self.audit.add(lambda: change, received, caller, status, outcome)
+        # Forget the deadline that `abandon` may have set for this request.
         self.executor.clients.pop(received.request_id, None)
         respond(answer)
 
@@ -367,6 +369,8 @@ class Gateway:
             host=headers.get(b"host", b"").decode("latin-1"),
             caller=caller,
         )
+        # Partitions deduplicate writes by invocation id and body, which separate calls can share. So a first attempt
+        # gets a unique tag, by which it is never taken for a retry.
         if operation.may_write and invocation_id and b"amz-sdk-request" in headers:
             if may_be_retry(headers):
                 context.is_retry = True

@@ -41,6 +41,7 @@ class RequestMetrics:
         latency.add(seconds)
         of_table = self._named.get((table, operation))
         if of_table is None:
+            # Clients can send any name, so a table gets a label only after a response that proves its existence.
             exists = status == 200 or (error in _THROTTLES and self._is_on_items(operation))
             of_table = self._of_table(table if exists else "", operation)
         if status == 200:
@@ -69,7 +70,11 @@ class RequestMetrics:
         return operation in self._operations and self._operations[operation].spec.members is not None
 
     def item_totals(self) -> Counts:
-        """Return the errors and latencies of all reads and writes of items so far."""
+        """Return the counts of all reads and writes of items so far.
+
+        The list has the server errors, the throttles and the other errors, and then the buckets of the latency
+        histogram.
+        """
         buckets = {name: each.buckets for name, each in self._latencies.items() if self._is_on_items(name)}
         errors = [0] * len(ERROR_KINDS)
         for (name, status, error), count in self._answers.items():

@@ -50,11 +50,15 @@ class OtherServiceProtocol:
         raise unknown_operation()
 
     def encode_error(self, error: ApiError, request_id: str, _arns: Arns) -> HttpResponse:
-        """The message needs no escapes, because the patterns above have admitted all that a client has chosen."""
+        """Return the error as CBOR, XML or JSON, whichever the service's clients expect.
+
+        The message needs no escapes, because the patterns above have admitted all that a client has chosen.
+        """
         headers, members = self._request.headers, {"__type": error.qualified_type, "message": error.message}
         lines = f"x-amzn-errortype: {error.type}\r\n".encode()
         xml = f"<Error><Code>{error.type}</Code><Message>{error.message}</Message></Error>".encode()
         if headers.get(b"smithy-protocol") == b"rpc-v2-cbor":
+            # In CBOR, 0xA2 begins a map of two pairs, and 0x79 a text whose length follows in two bytes.
             texts = (text.encode() for pair in members.items() for text in pair)
             kind, body = (
                 b"application/cbor",

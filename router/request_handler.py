@@ -2,6 +2,9 @@
 
 `Gateway.handle` creates a `RequestHandler` for each API request and fills it in, stage by stage. The request ends with
 `succeed` or `fail`, which encode the response, report it to the metrics, the history and the feeds, and send it.
+
+The *history* keeps slow and failed requests. The *feeds* list all requests and their use of tables, but only while a
+tool polls them (`watched`). A *trail* is the executor's record of a request's attempts at storage nodes.
 """
 
 from __future__ import annotations
@@ -109,6 +112,7 @@ class RequestHandler:
 
     def make_plan(self) -> Plan:
         """Authorize the request and return its plan, by this router's current catalog. Raises ApiError."""
+        # The operation stores a timestamp, so this router's clock must first agree with the cluster's.
         if self.operation.stores_time and not self._gateway.clock.may_stamp():
             return Work(self._with_checked_clock)
         guard = self._gateway.guard
@@ -213,6 +217,7 @@ class RequestHandler:
         table = self.body.get("TableName", "")
         total_s = seconds + received.waited
         gateway.observer.answered(self.name, table if type(table) is str else "", answer.status, error, total_s)
+        # Most requests skip this. While any trail exists, it may be this request's, which `_record` must remove.
         if error or total_s >= gateway.slow_s or gateway.trails or gateway.feed.watched or self.operation.is_audited:
             self._record(answer.status, error, message, seconds)
             self.audit(answer.status, error)

@@ -1,4 +1,9 @@
-"""Assembles a router from its parts, with an injected clock, randomness and network."""
+"""Assembles a router from its parts, with an injected clock, randomness and network.
+
+The process creates a `Router`, and calls `start` and later `stop`. A request passes from the HTTP server through the
+`RequestQueue` to the `Gateway`, which plans it by the *catalog*, the router's copy of the cluster's metadata. The
+*executor* sends the resulting calls to storage nodes.
+"""
 
 from __future__ import annotations
 
@@ -123,11 +128,13 @@ class Router:
         """
         self._settings = settings
         self._fault_agent = FaultAgent(settings, transport)
+        # All parts use this wrapper, so that injected network faults apply to them.
         transport = self._fault_agent.transport
         self.region = settings.region
         apis = list(map(ControlPlaneLimit().limited, apis))
         operations = operations_by_name(apis)
         if not lazy:
+            # Reading these lazy mappings imports all their code now, so that no request waits for an import.
             _ = (*operations.values(), *WORKERS.values(), *map(import_module, _ON_FIRST_USE))
         self.requests = RequestMetrics(operations)
         self._traffic = traffic.TrafficHistory(f"{settings.name} {clock.wall()}", self.requests.item_totals)
@@ -151,6 +158,7 @@ class Router:
         storage = storage or ConfiguredStorage(settings)
         self._storage, self._random = storage, random
         unlock = unlock or unlock_with(settings, clock, random)
+        # Background jobs get only a share of the time while this router or the nodes have clients.
         own_clients = ClientActivity(clock, lambda: sum(self.requests.item_totals()))
         share = TimeShare(clock, lambda: own_clients() or self.executor.nodes_have_clients(), JOBS_SHARE)
         job_context = JobContext(self.catalog, self.executor, storage, clock, random, unlock, transport, share, scratch)
@@ -185,6 +193,7 @@ class Router:
         self.audit = RequestAudit(clock)
         kept = kept_routes(settings, transport, self._record, self.guard, self.history.kept, self.audit.log)
         routes = (self.faults.route, self.hot_keys.route, trigger_route(self.triggers), *of_operators, *kept)
+        # Whether GET / still answers 200, rather than the 400 of DynamoDB Local.
         keeps_root = image_start in ("", PLAIN) and settings.root_status == 200
         self._gateway = Gateway(
             apis,
@@ -198,6 +207,7 @@ class Router:
             amend_plain=partial(health_answer, keeps_root=keeps_root) if image_start or not keeps_root else None,
         )
         self.abandon = self._gateway.abandon
+        # Users of the image may expect separate tables for each access key, as in DynamoDB Local, and get a warning.
         watches_keys = image_start in (PLAIN, IMITATES) and self.guard is None
         self.limits = Limits(
             connections=settings.connections_max,

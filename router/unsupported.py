@@ -21,7 +21,7 @@ class UnsupportedOperations:
         self._unknown: set[str] = set()
 
     def not_built(self, operation: str) -> str:
-        """For an operation of the API model."""
+        """Log the first call of an operation that is not implemented, and return its name."""
         if operation not in self._logged:
             self._logged.add(operation)
             _log.warning(
@@ -30,7 +30,10 @@ class UnsupportedOperations:
         return operation
 
     def unknown(self, prefix: str, name: str) -> str:
-        """For a name outside the model, perhaps of a newer SDK; "" if it is malformed or one too many."""
+        """Log an operation that AWS's service model lacks, perhaps of a newer SDK, and return its name for metrics.
+
+        Return "" without logging if the name is malformed, or if `UNKNOWN_MAX` others have been seen.
+        """
         if _NAME.fullmatch(name) and len(self._unknown) < UNKNOWN_MAX:
             self._unknown.add(prefix + name)
         return self.not_built(prefix + name) if prefix + name in self._unknown else ""

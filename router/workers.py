@@ -9,6 +9,7 @@ from trizone.router.transfers.transfer import BULK_PUT, EXPORT, IMPORT
 
 
 def _worker(kind: str) -> Worker:
+    """Return the code for one kind of job. It is imported only now, so that a router can start without it."""
     from trizone.router.backups.restore_job import drop_partial_table, run_restore
     from trizone.router.jobs.new_table import open_table
     from trizone.router.transfers.export_job import run_export
@@ -16,6 +17,7 @@ def _worker(kind: str) -> Worker:
 
     return {
         EXPORT: Worker(run_export),
+        # A failed import keeps its table with the items so far, whereas a failed restore deletes it.
         IMPORT: Worker(run_import, clean_up=open_table),
         BULK_PUT: Worker(run_bulk_put),
         RESTORE: Worker(run_restore, clean_up=drop_partial_table),

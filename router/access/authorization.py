@@ -4,6 +4,14 @@ A request needs one or more permissions (router/access/permissions.py), each an 
 against the user's and the table's policies, as IAM does within one account: any Deny denies, otherwise any Allow
 allows, and the default is deny. Condition keys are computed only if an applicable policy has conditions, and such a
 decision is never cached, so it follows a change of tags at once. Admins are allowed everything.
+
+The router's copy of the catalog (`topology`) may lag. If a decision depends on something that it may lack, the first
+pass raises `UnknownTable`. The guard then refreshes the catalog, runs each permission's `look_up`, which reads what the
+catalog does not tell, and checks again with `final` set.
+
+A permission's `need` says what happens without an Allow: REQUIRED refuses the request, EXPECTED only causes a warning,
+and OPTIONAL marks a second name of a resource, which matters only to a Deny. `Account.applicable` returns a pair: the
+user's matching statements, and the condition keys that they use.
 """
 
 from __future__ import annotations
@@ -87,6 +95,7 @@ def check_access(
 def needs_reading(account: Account, access: AccessRequest, topology: Topology) -> bool:
     """Return whether the access's look-up, or newer tags, could change the outcome."""
     if access.look_up is not None:
+        # A look-up can reveal tags or another ARN, so any Deny or tag condition on this service may come to apply.
         service = access.action.partition(":")[0] + ":"
         if any(
             (each.deny or _names_tags(condition_keys([each]))) and each.actions.match_prefix(service, {}, every=False)
@@ -118,6 +127,7 @@ def may_read_whole(account: Account, table: Table, metadata: ConditionContext, r
         for each in (*account.applicable(action, access.resource)[0], *_table_statements(account, access, table)):
             keys, tags = condition_keys([each]), tag_context(RESOURCE_TAG, _tags_of(access, table).items())
             needs_request = any(key.startswith("dynamodb:") for key in keys)
+            # If its conditions need a request, assume the worst: a Deny applies, and an Allow does not.
             if (
                 each.deny
                 if needs_request
@@ -125,6 +135,7 @@ def may_read_whole(account: Account, table: Table, metadata: ConditionContext, r
             ):
                 if each.deny:
                     return False
+                # Only an Allow to scan the table itself counts. The other pairs are searched for a Deny.
                 is_allowed |= (action, index) == ("dynamodb:Scan", "")
     return is_allowed
 

@@ -93,12 +93,14 @@ class Guard:
         Raises UnknownTable if the request needs `authorize_with_reads`. `check_access` explains the options.
         """
         account = caller.account
+        # Without an account, authentication has failed in `warn` mode, and that is already counted.
         if account is None or account.admin:
             return
         topology = self._topology()
         if is_cached(account, operation, body, topology):
             return
         try:
+            # These are permissions that AWS would demand, but whose absence only causes a warning here.
             unallowed = check_access(
                 account,
                 operation,

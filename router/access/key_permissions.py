@@ -1,4 +1,9 @@
-"""The permissions on the KMS key that a request chooses for a table. Source: DynamoDB's guide to encryption."""
+"""The permissions on the KMS key that a request chooses for a table. Source: DynamoDB's guide to encryption.
+
+A request may name a key by an alias, which only the key service can resolve. So `on_key` yields a placeholder, and the
+guard replaces it by the result of its `look_up`. A Deny always refuses the request. A missing Allow causes a warning
+for `Need.EXPECTED`, and nothing for `Need.OPTIONAL`.
+"""
 
 from __future__ import annotations
 
@@ -45,6 +50,7 @@ async def _key_arn(use: AccessRequest, context: RequestContext) -> str:
         return use.resource
     except (KeyUnreachableError, SettingsError) as error:
         raise unavailable(f"The permissions on the key cannot be checked: {error}") from None
+    # A KMS server returns the real ARN. For a local key file, it is built from this region and account.
     if context.settings.kms_endpoint:
         return arn
     return f"arn:aws:kms:{use.region}:{context.account_id}:{arn.rpartition(':')[2]}"  # a key file takes any of both

@@ -1,4 +1,9 @@
-"""The permissions that a request needs: IAM actions, resources and condition keys.
+"""Lists the permissions that a request needs: IAM actions, resources and condition keys.
+
+Each operation registers one of the `on_*` functions, which yields its `AccessRequest`s for `authorization.py` to check.
+A permission's *details* are a function that computes its condition keys, and is called only if a policy has conditions.
+It gets the table, or None if that does not exist, and the names of the `wanted` keys. Without an Allow the request is
+refused, except that `Need.EXPECTED` only warns and `Need.OPTIONAL` matters only to a Deny.
 
 Source: "Actions, resources, and condition keys for Amazon DynamoDB" in AWS's service authorization reference.
 """
@@ -41,7 +46,7 @@ FINE_GRAINED_KEYS = frozenset({LEADING_KEYS, *PARTITION_KEYS, ATTRIBUTES, SELECT
 
 
 def on_item(operation: str, body: dict[str, Any], arns: Arns) -> Iterator[AccessRequest]:
-    """The operation on one item."""
+    """Yield the permission for an operation on one item."""
     name = body["TableName"]
     details = partial(_item_details, operation, body)
     yield AccessRequest(f"dynamodb:{operation}", arns.table(name), table_name(name), details)
@@ -53,6 +58,7 @@ def _item_details(
     item = body["Item"] if "Item" in body else body["Key"]
     details: dict[str, tuple[str, ...]] = {}
     if ATTRIBUTES in wanted:
+        # A condition check has the same expressions as a DeleteItem.
         compiled = compile_request("DeleteItem" if operation == "ConditionCheckItem" else operation, body)
         trees = (compiled.condition, compiled.update, compiled.projection)
         details[ATTRIBUTES] = in_order({*item, *tree.attributes_of(*trees)})
@@ -66,7 +72,10 @@ def _item_details(
 
 
 def return_values(body: Mapping[str, Any]) -> tuple[str, ...]:
-    """A failed condition can also return the whole item, so that option counts as a value of ReturnValues."""
+    """Return the values of the condition key dynamodb:ReturnValues.
+
+    A failed condition can also return the whole item, so that option counts as a value of ReturnValues.
+    """
     wanted = {body.get("ReturnValues") or "NONE"}
     shown = body.get("ReturnValuesOnConditionCheckFailure")
     return in_order(wanted | {shown} if shown and shown != "NONE" else wanted)
@@ -156,7 +165,7 @@ _ACTIONS = {"Put": "PutItem", "Update": "UpdateItem", "Delete": "DeleteItem", "C
 
 
 def on_transaction(enclosing: str, body: dict[str, Any], arns: Arns) -> Iterator[AccessRequest]:
-    """Each action needs the permission of its single operation."""
+    """Yield, for each action of a transaction, the permission of the equivalent single operation."""
     for member in body["TransactItems"]:
         for kind, request in member.items():
             operation = _ACTIONS.get(kind, "GetItem")
@@ -183,7 +192,10 @@ def on_table(operation: str, body: dict[str, Any], arns: Arns) -> Iterator[Acces
 
 
 def on_kinesis_destination(operation: str, body: dict[str, Any], arns: Arns) -> Iterator[AccessRequest]:
-    """The table, and the stream. That is reached by its name alone, so it has the cluster's account in policies."""
+    """Yield the permissions on the table and on the Kinesis stream.
+
+    Routers reach the stream by its name alone, so its ARN is rebuilt with the cluster's region and account.
+    """
     yield from on_table(operation, body, arns)
     stream = f"arn:aws:kinesis:{arns.region}:{arns.account_id}:stream/{body['StreamArn'].rpartition('/')[2]}"
     for action in KINESIS_ACTIONS:
@@ -256,7 +268,11 @@ def on_objects(action: str, members: Mapping[str, Any], prefix: str) -> AccessRe
 
 
 def on_arn(operation: str, body: dict[str, Any], _arns: Arns) -> Iterator[AccessRequest]:
-    """A job or a backup is found by its exact ARN, so that has no other spelling. DescribeExport has an ExportArn."""
+    """Yield the permission on the job or backup that the request names.
+
+    It is found only by its exact ARN, so no other spelling needs a check. The member's name is the operation's without
+    its verb: DescribeExport has an ExportArn.
+    """
     yield AccessRequest(f"dynamodb:{operation}", body[re.sub("^[A-Z][a-z]+", "", operation) + "Arn"])
 
 

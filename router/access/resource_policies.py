@@ -118,14 +118,17 @@ def revision(attached: Attachments) -> str:
 
 
 def next_revision(previous: int, context: RequestContext) -> int:
-    """The time in milliseconds, as on DynamoDB, and above `previous`. 0 while an older process would drop it."""
+    """Return a new revision: the time in milliseconds, as on DynamoDB, and above `previous`.
+
+    During an upgrade, while an older process would drop the field, return 0. `revision` then derives one from the text.
+    """
     if not context.catalog.topology.enabled(Feature.TABLE_METADATA):
         return 0
     return max(int(context.clock.wall() * 1000), previous + 1)
 
 
 def check_revision(table: Table, body: dict[str, Any]) -> None:
-    """Whether the resource's policy is the one that a request expects."""
+    """Raise `PolicyNotFoundException` if the request's ExpectedRevisionId is not the current revision."""
     arn, expected = body["ResourceArn"], body.get("ExpectedRevisionId")
     attached = attachments_of(table, arn)
     current = revision(attached) if attached.resource_policy else NO_POLICY
@@ -157,6 +160,7 @@ def with_policy(table: Table, body: dict[str, Any], policy: str, context: Reques
         return table
     previous = int(revision(attached)) if attached.resource_policy else attached.policy_revision
     changed = with_attachments(table, arn, resource_policy=policy, policy_revision=next_revision(previous, context))
+    # A stack's rollback puts back a policy that was stored before, so the checks for new policies do not apply.
     if context.is_rollback:
         return changed
     check_enforceable(policy, attached.resource_policy, context)
@@ -187,6 +191,7 @@ def check_no_lockout(changed: Table, arn: str, context: RequestContext) -> None:
         return
     body, table = {"ResourceArn": arn, "Policy": policy}, replace(changed, region=changed.region or context.region)
     try:
+        # Authorize a further PutResourcePolicy against the changed table, which is not in the catalog yet.
         context.check_in_replica("PutResourcePolicy", body, context.caller, table)
     except ApiError as refusal:
         raise error if refusal.type == error.type else refusal from None

@@ -1,4 +1,8 @@
-"""The permissions that PartiQL statements need. The source is that of `permissions`."""
+"""Lists the IAM permissions that PartiQL statements need, as `permissions.py` does for other requests.
+
+A permission's *details* are a function that computes its condition keys if a policy has conditions. It gets the table,
+or None if that does not exist, and the names of the `wanted` keys.
+"""
 
 from __future__ import annotations
 
@@ -34,12 +38,12 @@ PARTIQL_ACTIONS = ("PartiQLSelect", "PartiQLInsert", "PartiQLUpdate", "PartiQLDe
 
 
 def on_statement(_operation: str, body: dict[str, Any], arns: Arns) -> Iterator[AccessRequest]:
-    """PartiQL has an action for each kind of statement."""
+    """Yield the permission for an ExecuteStatement request."""
     yield _asked_by(body["Statement"], body, arns)
 
 
 def on_statements(operation: str, body: dict[str, Any], arns: Arns) -> Iterator[AccessRequest]:
-    """One permission per statement."""
+    """Yield one permission for each statement of a batch or transaction."""
     member = "TransactStatements" if operation == "ExecuteTransaction" else "Statements"
     check_total_tokens(each["Statement"] for each in body[member])
     for each in body[member]:
@@ -55,6 +59,7 @@ def on_statements(operation: str, body: dict[str, Any], arns: Arns) -> Iterator[
 
 
 def _asked_by(text: str, body: dict[str, Any], arns: Arns) -> AccessRequest:
+    """Return the permission that a statement needs. Each kind has its own action, and EXISTS counts as SELECT."""
     parsed = parse(text)
     source = source_of(parsed.statement)
     kind = "Select" if isinstance(parsed.statement, Exists) else type(parsed.statement).__name__
@@ -83,6 +88,7 @@ def _statement_details(
             names = tree.attributes_of(statement.where, statement.update if isinstance(statement, Update) else None)
             shown = {"ReturnValues": statement.returning, **_shown_on_failure(body)}
             details = {ATTRIBUTES: in_order(names), RETURN_VALUES: return_values(shown)}
+            # `item_key` splits the WHERE clause into the item's key and the remaining condition.
             if table is not None and (found := item_key(statement.where, values, table.keys)) is not None:
                 details |= key_values([found[0]], table.keys, wanted)
             return details
@@ -101,6 +107,7 @@ def _select_details(
     details = {ATTRIBUTES: in_order(names), SELECT: (selected,)}
     if table is not None:
         keys = keys_of(table, statement.source.index)
+        # There is one key condition for each partition key that is read, and none for a scan.
         ranges = plan_select(statement, values, keys).ranges
         details[FULL_TABLE_SCAN] = ("false" if ranges else "true",)
         if ranges:

@@ -1,6 +1,10 @@
 """The permissions of operations that create, change and delete tables: on tags, replicas and KMS keys too.
 
 Sources: that of `permissions`, and DynamoDB's guides to IAM with global tables and to requesting an import.
+
+Each `on_*` function yields the permissions of a request, for `authorization.py` to check. `exists=False` marks a table
+that the request creates. `Need.EXPECTED` marks a permission that AWS demands, but whose absence only causes a warning
+here, because a release of Trizone did not check it.
 """
 
 from __future__ import annotations
@@ -26,7 +30,7 @@ WITNESS_ACTIONS: Final = {"Create": ("CreateGlobalTableWitness",), "Delete": ("D
 
 
 def on_new_table(operation: str, body: dict[str, Any], arns: Arns) -> Iterator[AccessRequest]:
-    """Tags, a policy and a key need their own permissions."""
+    """Yield the permissions to create a table, and to give it the requested tags, policy and key."""
     name = body["TableName"]
     wanted = [operation]
     wanted += ["TagResource"] if body.get("Tags") else []
@@ -51,7 +55,7 @@ def on_table_update(operation: str, body: dict[str, Any], arns: Arns) -> Iterato
 
 
 def on_table_deletion(operation: str, body: dict[str, Any], arns: Arns) -> Iterator[AccessRequest]:
-    """The table, which may be a replica."""
+    """Yield the permission to delete the table, and that to delete a replica if it is a global table."""
     (access,) = on_table(operation, body, arns)
     yield access
     if _other_regions(access.table, arns):
@@ -91,6 +95,7 @@ def on_scaling_changes(
         table, kind = arns.table_named(name), names.dimension_name(dimension)
         tags = next((each.tags for each in (table.scaling if table else ()) if each.dimension == dimension), {})
         details = given(names.condition_values(names.NAMESPACE, kind))
+        # A read capacity belongs to one region. A write capacity names none, because all regions share it.
         for region in [dimension.region] if dimension.region else [arns.region, *_other_regions(name, arns)]:
             arn = names.target_arn(region, arns.account_id, names.resource_id(table_name(name), dimension), kind)
             for action in actions:
@@ -111,11 +116,15 @@ def on_import(operation: str, body: dict[str, Any], arns: Arns) -> Iterator[Acce
 
 
 def on_restore(operation: str, body: dict[str, Any], arns: Arns) -> Iterator[AccessRequest]:
-    """Like DynamoDB, a restore also needs permission to read and write the new table."""
+    """Yield the permissions on a restore's source, target and key.
+
+    Like DynamoDB, a restore also needs permission to read and write the new table.
+    """
     action, target = f"dynamodb:{operation}", body["TargetTableName"]
     if operation == "RestoreTableFromBackup":
         yield AccessRequest(action, body["BackupArn"])
     for name in filter(None, (body.get("SourceTableArn"), body.get("SourceTableName"))):
+        # A source in another region keeps its own ARN, and no local table's policy applies to it.
         if name.startswith("arn:") and name.split(":")[3:4] != [arns.region]:
             yield AccessRequest(action, f"{name.partition(':table/')[0]}:table/{table_name(name)}")
         else:
@@ -137,7 +146,7 @@ def _other_regions(name: str, arns: Arns) -> list[str]:
 def _on_regions(
     name: str, updates: Iterable[Mapping[str, Any]] | None, actions: Mapping[str, tuple[str, ...]], arns: Arns
 ) -> Iterator[AccessRequest]:
-    """Yield the `actions` of each update, by its member."""
+    """Yield the `actions` for each "Create" or "Delete" in `updates`. A new replica has no tags yet."""
     for update in updates or ():
         for member in (each for each in actions if update.get(each)):
             for action in actions[member]:

@@ -1,4 +1,9 @@
-"""The tap through which the feeds of requests and of their usage see a request's calls to storage nodes."""
+"""Records a request's calls to storage nodes, to work out the capacity that it used.
+
+Operators' tools can poll two *feeds* of a router: one of recent requests, and one of their use of tables and keys.
+While either is polled, the gateway gives each request on items a `CallTap` in place of the executor, which sends calls
+to nodes. When the request is answered, `record_usage` and `described_parts` evaluate the recorded replies.
+"""
 
 from __future__ import annotations
 
@@ -37,21 +42,23 @@ class CallTap:
         return self._executor.topology
 
     def submit(self, call: Call, done: Callable[[_Result], None]) -> None:
-        """As the executor's."""
+        """Start a call, and record its result before `done` gets it."""
         self._executor.submit(_in_full(call), lambda result: done(self._kept(call, result)))
 
     async def call(self, call: Call) -> storage_pb2.Reply:
-        """As the executor's."""
+        """Send a call, and record and return its reply."""
         self._kept(call, reply := await self._executor.call(_in_full(call)))
         return reply
 
     async def call_all(self, calls: Sequence[Call]) -> list[_Result]:
-        """As the executor's."""
+        """Send all calls, and record and return their results."""
         return list(map(self._kept, calls, await self._executor.call_all(list(map(_in_full, calls)))))
 
     def _kept(self, call: Call, result: _Result) -> _Result:
+        """Record the result, unless it is an error or concerns an internal table, and return it unchanged."""
         if isinstance(result, ApiError) or call.table.internal:
             return result
+        # A Prepare with a new attempt id means that a transaction has started its two-phase commit anew.
         if isinstance(prepare := call.operation, storage_pb2.Prepare) and prepare.attempt != self._attempt:
             self._attempt = prepare.attempt
             self.replies.clear()  # only the last attempt counts, and each has its own copy of all items
@@ -60,7 +67,7 @@ class CallTap:
 
 
 def _without_payload(call: Call, reply: storage_pb2.Reply) -> tuple[Call, storage_pb2.Reply]:
-    """A read's numbers suffice. Its reply would keep the items in memory, and a Query its filter's values."""
+    """Reduce a read to its counts and sizes, so that its items and filter values do not stay in memory."""
     if reply.HasField("item"):
         return call, storage_pb2.Reply(item={"size": read_size(reply.item)})
     if reply.HasField("query"):
@@ -71,6 +78,7 @@ def _without_payload(call: Call, reply: storage_pb2.Reply) -> tuple[Call, storag
 
 
 def _in_full(call: Call) -> Call:
+    """Make the call ask for a full reply, which includes the units of indexes, and return it."""
     call.brief = False
     return call
 
@@ -95,6 +103,7 @@ def described_parts(
     operation: Operation, body: dict[str, Any], context: RequestContext, error: str, *, values: bool
 ) -> tuple[RequestPart, ...]:
     """Describe what an answered request asked of items, with its units if its calls were tapped. It never raises."""
+    # Only operations that read or write items have members.
     if operation.spec.members is None:
         return ()
     from trizone.router.admin.request_parts import parts_of_request

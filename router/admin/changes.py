@@ -1,6 +1,9 @@
 """Says what a request would change, for the audit log. Pure.
 
 A refused request may be malformed, so nothing here relies on a body's shape.
+
+An `AdminChange` has three texts: the operation, the resources that it names, and its other parameters. A result of None
+means that the request gets no audit line.
 """
 
 from __future__ import annotations
@@ -49,6 +52,7 @@ def no_change(_request: HttpRequest) -> None:
 def command_change(name: str, request: HttpRequest) -> AdminChange | None:
     """Describe an operator's command, unless it only reads."""
     body = _members(request)
+    # Without a mode or a change, these commands only show the current state.
     is_listing = (name == "Throttling" and body.get("mode") is None) or (
         name == "ManageNodes" and body.get("change", "none") == "none"
     )

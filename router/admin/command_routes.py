@@ -47,6 +47,7 @@ def command_routes(connect: Callable[[], AdminConnection], guard: Guard | None, 
         refuse_web_pages(request, "run commands")
         if kind is ManageNodes:
             _require_signature(guard, request, "Managing nodes")
+        # The router forwards the command under its own certificate, whose role must allow the call.
         if kind is SplitPartition and has_role and not may_call(ROUTER, SPLIT_METHOD):
             raise validation(f"With mutual TLS a split needs the operator's certificate; {_INSTEAD}")
         try:
@@ -68,7 +69,10 @@ def command_routes(connect: Callable[[], AdminConnection], guard: Guard | None, 
 
 
 def _require_signature(guard: Guard | None, received: HttpRequest, action: str) -> None:
-    """The gateway's check is not enough: under auth = off and warn it lets everybody pass. Raises ApiError."""
+    """Raise ApiError unless an admin has signed the request. `guard` is None if auth is off.
+
+    The gateway's check is not enough: under auth = off and warn it lets everybody pass.
+    """
     if guard is None:
         raise validation(f'With auth = "off" a router cannot recognize an admin, so it manages no nodes; {_INSTEAD}')
     request = Request(received.method, received.target, received.headers, received.body)

@@ -1,4 +1,4 @@
-"""The route for a cache for DAX clients, and the user as whom the cache of `trizone up` calls."""
+"""Connects the cache for DAX clients (`trizone/cache/`) to a router: its admin route, and its built-in user."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from trizone.router.core.context import RequestContext
 
 
 def dax_route(context: RequestContext, guard: Guard | None) -> AdminRoute:
-    """The cache's user needs a permission for it, and need not be an admin."""
+    """Return the route that serves the cache. Its caller needs `SERVE_ACTION`, but need not be an admin."""
 
     async def serve(request: HttpRequest) -> bytes:
         from trizone.router.admin.dax_service import answer_cache
@@ -29,7 +29,10 @@ def dax_route(context: RequestContext, guard: Guard | None) -> AdminRoute:
 
 
 def cache_user(secret: str) -> KnownKey:
-    """It may read and write the items of all tables. No other user's name has a slash."""
+    """Return the user and access key with which the cache that `trizone up` starts signs its requests.
+
+    It may read and write the items of all tables. Its name cannot collide, because no other user's has a slash.
+    """
     actions = [SERVE_ACTION, *(each.replace("dax:", "dynamodb:") for each in DAX_ACTIONS)]
     policy = orjson.dumps({"Statement": {"Effect": "Allow", "Action": actions, "Resource": "*"}}).decode()
     return KnownKey(User("trizone/cache", 0.0, policies={"cache": policy}), BUILT_IN_KEY, secret)

@@ -1,4 +1,9 @@
-"""The admin route of `trizone table hot`: gets the hottest row keys from auto-admin and reads their attributes."""
+"""The admin route of `trizone table hot`: gets the hottest row keys from auto-admin and reads their attributes.
+
+Auto-admin, the cluster's control process, knows only *row keys*: a hash of the partition key (`HASH_SIZE` bytes),
+followed by the encoded sort key, if any. To show a readable key, this module reads one item under each. A *collection*
+is all items of one partition key.
+"""
 
 from __future__ import annotations
 
@@ -24,7 +29,7 @@ TIMEOUT_S = 5.0
 
 
 class HotKeyReader:
-    """Its reads are neither charged nor throttled."""
+    """The server of that route. Its reads are neither charged nor throttled."""
 
     def __init__(self, admin: AdminClient, executor: Executor) -> None:
         self._admin = admin
@@ -60,13 +65,18 @@ class HotKeyReader:
         )
 
     async def _resolve(self, table: Table, hot: admission_pb2.Samples, *, items: bool) -> list[HotKey]:
-        """A bare hash is no item: it comes from a Query, or from a table without a sort key."""
+        """Look up the key attributes of the sampled row keys.
+
+        With `items`, bare hashes are left out: they come from a Query, or from a table without a sort key.
+        """
         pairs = [pair for pair in zip(hot.keys, hot.weights, strict=True) if not items or len(pair[0]) > HASH_SIZE]
         return await asyncio.gather(*(self._hot_key(table, row, weight) for row, weight in pairs))
 
     async def _hot_key(self, table: Table, row: bytes, weight: float) -> HotKey:
+        """Describe a row key or hash by the key attributes of the first item under it, if there is one."""
         is_item = len(row) > HASH_SIZE
         start, end = row, next_key(row) if is_item else prefix_end(row)
+        # A split may have spread a collection over several partitions.
         while True:
             partition = first_partition(self._executor.topology, table, start, end, b"", reverse=False)
             query = storage_pb2.Query(start=start, end=min(end, partition.high), limit=1, max_bytes=1, unmetered=True)
@@ -76,5 +86,6 @@ class HotKeyReader:
             start = partition.high
         names, item = table.paging_attributes if is_item else table.keys.hash, load(found) if found else None
         key = None if item is None else {name: item[name] for name in names}
+        # A hash without an item can be hot because Scans begin there.
         scan_start = key is None and (row == partition.low or is_segment_start(row))
         return HotKey(key, row[:HASH_SIZE].hex(), partition.id, round(weight, 3), scan_start)

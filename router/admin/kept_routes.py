@@ -1,4 +1,7 @@
-"""The routes on which a router hands out the records that it keeps, and names the routers that keep others."""
+"""Serves a router's recent slow and failed requests and its audit records, and lists the cluster's routers.
+
+Each router keeps only its own records, so a tool gets the list of routers and then collects from each.
+"""
 
 from __future__ import annotations
 
@@ -39,6 +42,7 @@ def kept_routes(
 
     def page(received: HttpRequest, select: Callable[[KeptQuery], Sequence[object]]) -> bytes:
         query, router = KeptQuery.from_target(received.target), _identity(own)
+        # `seen` lists the tags, that is the ids, of the routers whose records the client already has.
         records = [] if router.tag in query.seen.split(",") else list(select(query))
         return msgspec.json.encode(KeptPage(router, records))
 
@@ -48,6 +52,7 @@ def kept_routes(
 
     async def requests(received: HttpRequest) -> bytes:
         request = Request(received.method, received.target, received.headers, received.body)
+        # A test of whether the sender may read a table's data; None if it may read all.
         may_read = guard.table_filter(request, received.address, received.secure) if guard else None
         return page(received, lambda query: kept.select(query, may_read))
 

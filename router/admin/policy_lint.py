@@ -1,6 +1,9 @@
 """Finds the parts of a valid policy that no request can match.
 
 They get a warning and not an error, because a policy written for AWS may rightly name what Trizone lacks.
+
+A resource policy's *owner* is the last field of its table's or stream's ARN, such as `table/orders`. For a user's
+policy it is "". Patterns are `inverted` if they come from NotAction or NotResource.
 """
 
 from __future__ import annotations
@@ -41,10 +44,7 @@ _OTHER_ACTIONS = (
 def policy_warnings(
     document: str, account_id: str, regions: Collection[str], *, of_resource: bool = False, owner: str = ""
 ) -> list[str]:
-    """Up to `WARNINGS_MAX` sentences, with the document's text quoted. None for a document that cannot be read.
-
-    `owner` is as in `named_policies`.
-    """
+    """Return up to `WARNINGS_MAX` sentences, which quote the document. An unreadable one gets no warnings."""
     statements = readable_statements(document, of_resource or bool(owner))
     # Accounts come first, so that other findings cannot crowd out those about a changed account id.
     checks = (lambda statement: _scope(statement, account_id, regions, owner), _action_names, _key_names)
@@ -99,6 +99,7 @@ def _missed(deny: Statement, account_id: str, regions: Collection[str], owner: s
 
 
 def _scope(statement: Statement, account_id: str, regions: Collection[str], owner: str) -> Iterator[str]:
+    """Yield a warning for each resource or principal of the statement that cannot exist in this cluster."""
     for resource in statement.resources.texts:
         services = ("kinesis", "kms", "dax", *(api.signing_name for api in APIS))
         service = next((name for name in services if resource.split(":")[2:3] == [name]), "dynamodb")
@@ -134,10 +135,12 @@ def _mismatch(arn: str, service: str, regions: Collection[str], account_id: str)
 
 def _wrong_path(arn: str, owner: str) -> str:
     """Why the last field of a DynamoDB ARN pattern matches no table, or nothing of the `owner`; "" if it may."""
+    # A policy variable may have any value, so it counts as a star. A complete ARN has six fields.
     fields = re.sub(r"\$\{[^}]*\}", "*", arn).split(":", 5)
     start, star, _ = fields[-1].partition("*")
     if fields[2:3] != ["dynamodb"] or (len(fields) < 6 and star and "/" not in start):
         return ""
+    # A shorter ARN can match only if an earlier star stands for its missing fields.
     path, is_whole = glob(fields[-1]), len(fields) == 6 or "*" in "".join(fields[:-1])
     if not (is_whole and (path.overlaps("table/") or path.overlaps("global-table/"))):
         return "a table's ARN is arn:aws:dynamodb:REGION:ACCOUNT:table/NAME"
@@ -147,6 +150,7 @@ def _wrong_path(arn: str, owner: str) -> str:
 
 
 def _action_names(statement: Statement) -> Iterator[str]:
+    """Yield a warning for each action of the statement that no request needs."""
     for action in statement.actions.texts:
         name = action.removeprefix("dynamodb:")
         if name in _judged_as():
@@ -157,6 +161,7 @@ def _action_names(statement: Statement) -> Iterator[str]:
 
 
 def _key_names(statement: Statement) -> Iterator[str]:
+    """Yield a warning for each condition key that is unknown, or that a vector search never has."""
     allows_search = (
         not (statement.deny or statement.actions.inverted) and SEARCH_ACTION.lower() in statement.actions.texts
     )
@@ -170,7 +175,7 @@ def _key_names(statement: Statement) -> Iterator[str]:
 
 @cache
 def _judged_as() -> dict[str, tuple[str, ...]]:
-    """Operations that are not actions themselves."""
+    """Return the IAM actions that stand in for each operation which is not an action itself."""
     return {
         (api.prefix + name).lower(): spec.actions for api in APIS for name, spec in api.specs.items() if spec.actions
     }

@@ -30,8 +30,10 @@ async def watch_policies(catalog: RouterCatalog, file_users: Sequence[User], set
             if (name, document) not in checked:
                 for warning in policy_warnings(document, settings.account_id, regions, owner=owner):
                     _log.warning("%s, %s", name, warning)
+                # Let requests run between two policies.
                 await asyncio.sleep(0)
         checked = policies
+        # Sleep until the catalog changes.
         await catalog.wait_for(topology.epoch, topology.version + 1, IDLE_SECONDS)
 
 
@@ -40,6 +42,9 @@ def _may_have_policy(record: CatalogTable) -> bool:
 
 
 def stored_policies(topology: Topology, file_users: Sequence[User]) -> Iterator[tuple[str, str, str]]:
-    """Return the `named_policies` of the catalog and the credentials file."""
+    """Return the name, document and owner of each policy in the catalog and the credentials file.
+
+    The owner is the last field of the ARN of the policy's table or stream, or "" for a user's policy.
+    """
     users = (*file_users, *(record.user for record in topology.users.values()))
     return named_policies(users, (record.table for record in where(topology.tables, _may_have_policy)))

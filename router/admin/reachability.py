@@ -40,7 +40,7 @@ class Reachability:
         self._probe: asyncio.Task[Exception | None] | None = None
 
     async def problem(self) -> str:
-        """Why this router cannot serve; empty if it can."""
+        """Return why this router cannot serve, or "" if it can. Start a new probe if one is due."""
         age = self._clock.boottime() - self._known_at
         if self._probe is None or (self._probe.done() and age >= PROBE_SECONDS):
             self._probe = start(self._update)
@@ -59,6 +59,7 @@ class Reachability:
 
     async def _any_answers(self) -> bool:
         calls = {start(partial(self._answers, node.address)) for node in self._topology().nodes.values()}
+        # This clock leaves out the router's own stalls, which must not count as the nodes' silence.
         time = RunningTime(self._clock, 2 * _STEP_SECONDS)
         until = time.now() + SILENCE_SECONDS
         try:

@@ -40,6 +40,7 @@ class RequestAudit:
         sent = cause or received
 
         def describe() -> AuditRecord:
+            # If no signature was verified, the line shows the access key that the header claims.
             found = _CLAIMED_KEY.search(sent.headers.get(b"authorization", b""))
             claimed = found[1].decode("latin-1") if found else ""
             return AuditRecord(
@@ -53,6 +54,7 @@ class RequestAudit:
                 via=cause.request_id if cause else "",
             )
 
+        # `is_refused` marks a request that was shed for overload. If it failed, it has changed nothing.
         if 400 <= status < 500 or (received.is_refused and error):  # an admin route serves even a shed request
             self.log.add_refusal(self._clock.boottime(), describe, is_verified=bool(caller and caller.user))
         else:

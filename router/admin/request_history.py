@@ -1,4 +1,10 @@
-"""Keeps a router's slow and failed requests, and writes their log lines."""
+"""Keeps a router's slow and failed requests, and writes their log lines.
+
+`RequestHandler` builds each such request's record with `timing_of` and `attempts_of`, and calls `RequestHistory.add`. A
+*trail* is the executor's record of one request's attempts at storage nodes. *Held* time is time for which an operation
+delayed its answer on purpose, so it does not count as slowness. A *shed* request was throttled, or refused for
+overload.
+"""
 
 from __future__ import annotations
 
@@ -36,6 +42,7 @@ class RequestHistory:
         self.kept.add(_kind_of(record, is_shed=is_shed), record)
         if record.milliseconds - record.timing.held_ms >= self._logged_s * 1000:
             self.logs["slow"].add(now, partial(_log_fields, record))
+        # An error of a request that met injected faults is expected, and gets no line.
         elif record.status >= 500 and not record.faults:
             self.logs["failed"].add(now, partial(_log_fields, record))
 
@@ -103,6 +110,7 @@ def _log_fields(record: RequestRecord) -> dict[str, object]:
         "attempts_seconds": timing.nodes_ms,
         "backoff_seconds": timing.backoff_ms,
         "node_seconds": timing.node_work_ms,
+        # This is 0, and so left out, unless the nodes have reported their working time.
         "elsewhere_seconds": timing.node_work_ms and after_queue_ms - timing.node_work_ms,
     }
     fields |= {name: log_word(text) for name, text in texts.items() if text}

@@ -1,6 +1,10 @@
 """Describes what a request asks of each table, for the request feed. Pure.
 
 Every text has a bounded length, and none refers to the request's body, so even a large request has a small record.
+
+The feed is what `trizone requests` shows. A *member* is one read or write in a request: PutItem has one, and a batch
+has many. A *part* sums up the members on one table. Its *shape* is their expressions with `?` for each value.
+`accesses` supply the capacity units, if the request's calls were recorded.
 """
 
 from __future__ import annotations
@@ -41,6 +45,7 @@ def parts_of_request(
 ) -> Iterator[RequestPart]:
     """Yield a part for each table, with keys and values only if `values`. A malformed request may raise anything."""
     assert operation.spec.members is not None
+    # Refuse oversized PartiQL before any of it is parsed.
     check_total_tokens(each["Statement"] for each in body.get("Statements") or body.get("TransactStatements") or ())
     by_table = defaultdict(list)
     for member, action in zip(operation.spec.members(operation.name, body), _actions(body), strict=True):
@@ -72,6 +77,7 @@ def _actions(body: dict[str, Any]) -> Iterator[_Action]:
     """Yield an action for each member of the request, in the members' order."""
     if "RequestItems" in body:
         for part in body["RequestItems"].values():
+            # BatchGetItem has an object for each table, and BatchWriteItem a list.
             if isinstance(part, dict):
                 yield from [("Get", part)] * len(part["Keys"])
             else:
@@ -106,6 +112,7 @@ def _labelled(verb: str, text: str) -> str:
 def _compiled(operation: str, verb: str, request: Mapping[str, Any]) -> tuple[str, Compiled]:
     """Return a member's verb and expressions. A statement's literals become slots, like its parameters."""
     if "Execute" not in operation:
+        # The remaining verbs, Delete and ConditionCheck, both have the expressions of a DeleteItem.
         return verb, compile_request(_OPERATION_OF.get(verb, "DeleteItem") if verb else operation, request)
     parsed = parse(request["Statement"])
     statement = parsed.statement.select if isinstance(parsed.statement, Exists) else parsed.statement

@@ -17,12 +17,13 @@ _ATTEMPT: Final = re.compile(rb"attempt=([0-9]{1,6})")
 
 
 def tables_of(operation: Operation | None, body: dict[str, Any]) -> str:
-    """The tables that a request names, joined by commas. `operation` is None unless the body has its shape."""
+    """Return the tables that a request names, joined by commas. `operation` is None if the body is not valid."""
     name = body.get("TableName")
     if type(name) is str:
         return shortened(name)
     names: dict[str, None] = {}
     with suppress(Exception):  # a request that cannot be understood must still get its answer
+        # The request's permissions already name its tables. Their ARNs are unused, so region and account are blank.
         for ask in operation.permissions(body, Arns("", "")) if operation else ():
             names[ask.table] = None
     return shortened(",".join(filter(None, names)))

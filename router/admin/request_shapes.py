@@ -1,4 +1,7 @@
-"""Writes a request's expressions as text. Without their values, that is the request's shape. Pure."""
+"""Writes a request's expressions as text. Without their values, that is the request's shape. Pure.
+
+Operators' tools show these texts. A parsed expression refers to each value by its *slot*, an index into `values`.
+"""
 
 from __future__ import annotations
 
@@ -41,7 +44,7 @@ _SlotText = Callable[[int], str] | None
 
 
 class ReadShape(NamedTuple):
-    """A Scan has no `key_condition`."""
+    """The conditions of a Query, Scan or SELECT. A scan has no `key_condition`."""
 
     key_condition: tree.Condition | None
     filter: tree.Condition | None
@@ -67,13 +70,14 @@ class ReadShape(NamedTuple):
 
 
 def read_shape(operation: str, body: dict[str, Any], keys: KeySchema) -> ReadShape:
-    """Of a valid Query, Scan or SELECT on a table or index with these keys."""
+    """Return the conditions of a valid Query, Scan or SELECT on a table or index with these keys."""
     if "Statement" not in body:
         compiled = compile_request(operation, body)
         return ReadShape(compiled.key_condition, compiled.filter, compiled.values)
     parsed = parse(body["Statement"])
     assert isinstance(parsed.statement, Select)
     reading = plan_select(parsed.statement, values := parsed.fill(body.get("Parameters")), keys)
+    # A SELECT has one key condition for each partition key that it reads. The first stands for all.
     return ReadShape(next(iter(reading.ranges), None), reading.filter, values)
 
 
@@ -87,7 +91,7 @@ def expressions_text(compiled: Compiled, value: _SlotText = None) -> str:
 
 
 def appended(update: tree.Update) -> Iterator[str]:
-    """The lists that the update makes longer."""
+    """Yield the path of each list that the update appends to."""
     for action in update:
         if isinstance(action, tree.Set) and isinstance(operand := action.operand, tree.ListAppend):
             sides = (operand.first, operand.second)
@@ -100,7 +104,10 @@ def _is_nested(node: tree.Compare) -> bool:
 
 
 def _text(node: tree.Node, value: _SlotText = None, *, is_inner: bool = False) -> str:
-    """Without `value`, lists of any length look the same, and so do the keys of a map, which are often values."""
+    """Return the text of an expression. `is_inner` puts an AND or OR in parentheses.
+
+    Without `value`, lists of any length look the same, and so do the keys of a map, which are often values.
+    """
     text = partial(_text, value=value)
     match node:
         case tree.Value(slot):
@@ -122,6 +129,7 @@ def _text(node: tree.Node, value: _SlotText = None, *, is_inner: bool = False) -
 
 
 def _step(step: str | int, *, is_exact: bool) -> str:
+    """Return one step of a path. Unless `is_exact`, list indexes and map keys that look like data become `?`."""
     if isinstance(step, int):
         return f"[{step}]" if is_exact else "[?]"
     looks_like_value = len(step) > NAME_LENGTH_MAX or _TWO_DIGITS.search(step)

@@ -14,7 +14,9 @@ ROUTE_BODY_MAX: Final = 64 << 10
 
 
 class AdminRoute(NamedTuple):
-    """`serve` returns JSON or raises ApiError. With `is_prefix` the route has every target that starts with `path`.
+    """An HTTP route that the gateway serves besides the AWS APIs.
+
+    `serve` returns JSON or raises ApiError. With `is_prefix` the route has every target that starts with `path`.
 
     A user whose policy allows `action` on "*" needs not be an admin. A body above `body_max` never reaches `serve`.
     `change_of` describes a request for the audit log, or returns None if it needs no line.

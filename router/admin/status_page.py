@@ -1,4 +1,7 @@
-"""The pages that `trizone status`, `tables` and `regions status` read when they have only an endpoint."""
+"""The pages that `trizone status`, `tables` and `regions status` read when they have only an endpoint.
+
+A *survey* asks the cluster's processes for their state. The router runs it for the client, and returns it as JSON.
+"""
 
 from __future__ import annotations
 
@@ -43,6 +46,7 @@ def status_routes(
         survey = await take_survey(
             transport, settings.cluster_id, settings.region, settings.auto_admins, nodes, timeout_s
         )
+        # Add the warnings about Deny statements that cannot be evaluated, or that can never match.
         survey.unevaluable_denies.extend(unevaluable_denies(file_users, ()))
         regions = {settings.region, *settings.regions}
         policies = list(stored_policies(catalog.topology, file_users))

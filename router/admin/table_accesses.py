@@ -1,4 +1,10 @@
-"""Works out what a request read and wrote, from its calls to storage nodes and their replies. Pure."""
+"""Works out what a request read and wrote, from its calls to storage nodes and their replies. Pure.
+
+`call_tap.py` records the calls and passes them to `accesses_of`. The results go to the tools that show requests and
+advise on table design. A `TableAccess` sums up the use of one table, and its `KeyAccess`es say how many capacity units
+each partition key took. A call names an item by its *row key*, which begins with the hash of the partition key. In a
+reply, a size of 0 means that there is no item.
+"""
 
 from __future__ import annotations
 
@@ -53,11 +59,15 @@ def accesses_of(
     has_failed: bool,
     with_keys: bool = True,
 ) -> list[tuple[Table, TableAccess]]:
-    """One for each table. Of several attempts at an item, the last counts. `with_keys` takes most of the time."""
+    """Return the request's access to each table. Of several attempts at an item, the last counts.
+
+    `with_keys` adds the units by partition key, which takes most of the time.
+    """
     if not replies:
         return []
     request = _Accesses(operation, body, with_keys=with_keys)
     if pages := [(call, reply) for call, reply in replies if reply.HasField("query")]:
+        # The table that the first call read. An index has its own, whose `index_of` is the base table's id.
         rows = pages[0][0].table
         if rows.vector is not None:
             return []  # a search takes no read units, and no key design serves it better
@@ -73,6 +83,7 @@ def accesses_of(
 
 
 def _gets(call: Call, reply: storage_pb2.Reply) -> Iterator[tuple[Table, storage_pb2.Get, storage_pb2.ItemReply]]:
+    """Yield a call's reads of single items. A transaction's second round, which only checks versions, has none."""
     if isinstance(get := call.operation, storage_pb2.Get) and reply.HasField("item"):
         yield call.table, get, reply.item
     elif isinstance(get, storage_pb2.TransactGet) and not get.versions_only:
@@ -81,6 +92,7 @@ def _gets(call: Call, reply: storage_pb2.Reply) -> Iterator[tuple[Table, storage
 
 
 def _writes(call: Call, reply: storage_pb2.Reply) -> Iterator[_AnsweredWrite]:
+    """Yield each write of a call that has succeeded or failed its condition."""
     writes: list[ItemWrite] = []
     results: Sequence[storage_pb2.Reply | storage_pb2.ActionResult] = reply.transact.results
     match operation := call.operation:
@@ -91,6 +103,7 @@ def _writes(call: Call, reply: storage_pb2.Reply) -> Iterator[_AnsweredWrite]:
         case storage_pb2.Writes():
             members = zip(operation.keys, operation.items, operation.sizes, strict=True)
             writes = [PlainPut(key, item, size) if item else storage_pb2.Delete(key=key) for key, item, size in members]
+    # A node answers either with sizes alone, if all writes succeeded, or with results. So only one loop yields.
     new_sizes = reply.transact.new_sizes or [getattr(each, "size", 0) for each in writes]
     for write, old, new in zip(writes, reply.transact.old_sizes, new_sizes, strict=False):
         yield _AnsweredWrite(call.table, write, storage_pb2.WriteReply(old_size=old, new_size=new), has_failed=False)
@@ -103,7 +116,7 @@ def _writes(call: Call, reply: storage_pb2.Reply) -> Iterator[_AnsweredWrite]:
 
 
 class _Accesses:
-    """Collects those of one request."""
+    """The accesses of one request, which are collected in `found` by table id."""
 
     def __init__(self, operation: Operation, body: dict[str, Any], *, with_keys: bool) -> None:
         assert operation.spec.members is not None
@@ -126,7 +139,7 @@ class _Accesses:
             access.keys.append(key)
 
     def add_pages(self, table: Table, pages: Sequence[_Reply]) -> None:
-        """The calls of one Query, Scan or SELECT. The last is charged for each of its partition keys."""
+        """Add the calls of one Query, Scan or SELECT. A SELECT is charged separately for each of its partition keys."""
         name, body = self._members[0].index_name, self._body
         index = next((each for each in table.local_indexes + table.global_indexes if each.name == name), None)
         shape = read_shape(self._name, body, keys := (index or table).keys)
@@ -146,6 +159,7 @@ class _Accesses:
         access.equalities = [] if is_keyed else list(map(shortened, shape.filter_equalities[:NAMES_MAX]))
 
     def add_write(self, done: _AnsweredWrite) -> None:
+        """Add a write's units and, if it succeeded and its key is known, its effect on the item and the indexes."""
         table, write, reply = done.table, done.write, done.reply
         cost = write_cost(reply, table, transactional=self._is_transaction)
         cost = Cost(cost.table) if done.has_failed else cost
@@ -159,6 +173,7 @@ class _Accesses:
         access.removed += bool(reply.old_size and not reply.new_size)
         access.grown += reply.new_size - reply.old_size
         key.row, key.added = _digest(write.key), reply.new_size * is_new
+        # The attributes of the new item, as far as the request tells them.
         known: ItemView = {}
         if isinstance(write, PlainPut | storage_pb2.Put):
             known = view_of(write.item, write.size)
@@ -172,6 +187,7 @@ class _Accesses:
         access.keys += _index_keys(done, known, cost)
 
     def _charged(self, table: Table, kind: AccessKind, cost: Cost) -> TableAccess:
+        """Add the cost to the table's access, and return that access. The name "" stands for the table itself."""
         _, access = self.found.setdefault(table.id, (table, TableAccess(self._name, table.id, kind)))
         for name, units in {"": cost.table, **cost.local_indexes, **cost.global_indexes}.items():
             if units:
@@ -179,7 +195,10 @@ class _Accesses:
         return access
 
     def _key_access(self, table: Table, keys: KeySchema, row: bytes, units: float) -> KeyAccess | None:
-        """A call has only the hash, so the key's values come from the request."""
+        """Return the access to the row's partition key, or None if that is unknown or not wanted.
+
+        A call has only the hash, so the key's values come from the request.
+        """
         if not self._with_keys:
             return None
         if table.id not in self._keys:
@@ -194,13 +213,17 @@ class _Accesses:
 
 
 def _assigned(update: tree.Update, values: bytes) -> Item:
+    """Return the top-level attributes that the update sets to values from the request."""
     slots: Any = load(values or b"[]")
     sets = (each for each in update if isinstance(each, tree.Set) and len(each.path.steps) == 1)
     return {str(each.path.steps[0]): slots[each.operand.slot] for each in sets if isinstance(each.operand, tree.Value)}
 
 
 def _index_keys(done: _AnsweredWrite, known: ItemView, cost: Cost) -> Iterator[KeyAccess]:
-    """The router does not see the old item, so it knows only the keys that the request gives."""
+    """Yield a write's accesses to the partition keys of global indexes.
+
+    The router does not see the old item, so it knows only the keys that the request gives.
+    """
     table, size = done.table, done.reply.new_size
     for index in table.global_indexes:
         if index.name in cost.global_indexes and all(

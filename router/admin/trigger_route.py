@@ -1,4 +1,4 @@
-"""The route by which a router hosts a consumer in another process, such as `trizone trigger run`."""
+"""Defines the route by which another process, such as `trizone trigger run`, reads streams and saves its progress."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from trizone.router.triggers.service import RouterTriggers
 
 
 def trigger_route(triggers: RouterTriggers) -> AdminRoute:
-    """It reads streams and moves checkpoints, so like all routes under /trizone/ it is for admins."""
+    """Return the route. It exposes stream records and moves checkpoints, so only admins may use it."""
 
     async def serve(request: HttpRequest) -> bytes:
         refuse_web_pages(request, "run triggers")

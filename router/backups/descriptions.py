@@ -1,4 +1,7 @@
-"""Backups as the API describes them."""
+"""Backups as the API describes them.
+
+A *system* backup is one that the cluster made when a table was deleted. Only such a backup has an `expires` time.
+"""
 
 from __future__ import annotations
 
@@ -63,6 +66,7 @@ def _capacity(table: Table, owner: Table | Index) -> dict[str, Any]:
 
 
 def _features(table: Table) -> dict[str, Any]:
+    """Return the SourceTableFeatureDetails, without the features that the table did not have."""
     expiry = table.ttl_attribute
     features = {
         "LocalSecondaryIndexes": [definition_of(index) for index in table.local_indexes],

@@ -1,4 +1,8 @@
-"""Backups by ARN. The texts are DynamoDB's, as AWS's controller for Kubernetes has measured them."""
+"""Finds backups by their ARNs, and the restores that are running. Both are records in the catalog.
+
+A restore is a background job that creates a table and fills it. Until it is full, the table is marked as `loading`. The
+error texts are DynamoDB's, as AWS's controller for Kubernetes has measured them.
+"""
 
 from __future__ import annotations
 
@@ -25,12 +29,15 @@ def backup_arn(backup_id: str, context: RequestContext) -> str:
 
 
 def backup_not_found(arn: str) -> ApiError:
-    """For a valid ARN."""
+    """Return the error for a well-formed ARN that names no backup."""
     return ApiError("BackupNotFoundException", f"Backup not found: {arn}")
 
 
 async def find_backup(arn: str, context: RequestContext) -> tuple[str, Backup]:
-    """The record's id and value. Only the exact ARN finds it, so policies need no other spelling. Raises ApiError."""
+    """Return the id of the backup's record, and the backup. Raises ApiError.
+
+    Only the exact ARN finds it, so a policy cannot be evaded by another spelling.
+    """
     parts = BACKUP_ARN.fullmatch(arn)
     if parts is None:
         has_shape = _ARN_SHAPE.fullmatch(arn)
@@ -51,6 +58,7 @@ def running_restores(context: RequestContext) -> list[Restore]:
         job.details(Restore)
         for job in JOBS.all(topology.records).values()
         if job.running and job.kind == RESTORE
+        # `job.table` is the new table's id, and 0 until the job has recorded it.
         if not job.table or ((table := topology.table(job.table)) is not None and table.loading)
     ]
 

@@ -1,6 +1,8 @@
-"""Finds the backups and recovery windows of another region in its archive, so that region may be down.
+"""Finds another region's backups and restorable times for a restore, even while that region is down.
 
-Its auto-admin keeps a copy of its catalog there, which is about a second behind.
+It reads only the *archive*, the object store for backups. There each cluster writes a *history*: a folder, called its
+*root*, with its tables' data and a copy of its catalog that is about a second behind. A cluster that was copied from
+another *forks* a new history, so one region may have several.
 """
 
 from __future__ import annotations
@@ -29,13 +31,16 @@ POLL_S: Final = 0.5
 
 
 def check_encryption(body: dict[str, Any]) -> None:
-    """A key belongs to its region, so DynamoDB wants the choice spelled out. Raises ApiError."""
+    """Require that a restore from another region chooses its encryption.
+
+    A key belongs to its region, so DynamoDB wants the choice spelled out. Raises ApiError.
+    """
     if "SSESpecificationOverride" not in body:
         raise validation("Invalid Request: sseSpecificationOverride must be provided for cross-region restores")
 
 
 class _History(NamedTuple):
-    """`location` names its archive in a source."""
+    """A history and its latest catalog. `location` is "" in this cluster's archive, and else the other region."""
 
     store: ObjectStore
     location: str
@@ -52,7 +57,7 @@ class OtherRegion:
         """The histories without an intact catalog, whose region and tables are therefore unknown."""
 
     async def backup(self, backup_id: str) -> Backup | None:
-        """A finished backup, with a source that this region can read."""
+        """Return the finished backup of this id, with a source that names the archive which holds it, or None."""
         with self._reading():
             async for _ in self._looks():
                 for _store, location, copy in (histories := await self._histories()):
@@ -63,12 +68,16 @@ class OtherRegion:
         return None
 
     async def window(self, arn: str, name: str, time: float | None) -> tuple[Table, RecoveryWindow | None]:
-        """A table and its restorable times, up to `time` or the present if the archive gets there in seconds."""
+        """Return the table of this name and its restorable times, or None for those if it has none.
+
+        Wait up to `CATCH_UP_S` for the times to reach `time`, or the present if that is None.
+        """
         table, window, wanted = None, None, min(time or float("inf"), self._context.clock.wall())
         with self._reading():
             async for _ in self._looks():
                 if not (histories := await self._histories()):
                     raise validation(f"1 validation error detected: Invalid AWS region in '{arn}'")
+                # There is at most one match, which sets `table`.
                 for history, table in self._tables_named(name, histories):
                     window = await self._window_in(history, table, time)
                 if window is not None and window.shown.last >= int(wanted * 1000):
@@ -85,7 +94,10 @@ class OtherRegion:
         return RecoveryWindow(ArchivedPeriod(history.copy.root, table.id, period, region=history.location), timeline)
 
     def _tables_named(self, name: str, histories: list[_History]) -> list[tuple[_History, Table]]:
-        """At most one. Nothing in the archive tells a test copy from its original, which may be down."""
+        """Return the one table of this name with its history, or nothing. Raises ApiError if there may be several.
+
+        Nothing in the archive tells a test copy of a cluster from its original, which may be down.
+        """
         found = [(each, table) for each in histories for table in each.copy.tables if table.name == name]
         if len(found) > 1:
             raise validation(
@@ -101,7 +113,7 @@ class OtherRegion:
         return found
 
     async def _histories(self) -> list[_History]:
-        """Those of the region in both archives, newest first."""
+        """Return the region's histories in both archives, newest first, each with its newest copy of the catalog."""
         found: list[_History] = []
         self._unreadable = set()
         for location in ("", self._region):
@@ -115,7 +127,10 @@ class OtherRegion:
         return list(newest.values())
 
     async def _copies_in(self, store: ObjectStore) -> list[CatalogCopy]:
-        """A fork names its parents, so they are found even without their file in catalogs/."""
+        """Return the latest catalog of each of the region's histories in one archive.
+
+        A fork names its parents, so they are found even without their file in catalogs/.
+        """
         copies, roots = [], await latest_roots(store)
         for root in sorted({*roots, *[parent for each in roots for parent in await parents_of(store, each)]}):
             try:
@@ -125,6 +140,7 @@ class OtherRegion:
         return [copy for copy in copies if copy.region == self._region]
 
     async def _looks(self) -> AsyncIterator[None]:
+        """Yield at once, and then every `POLL_S` for `CATCH_UP_S`."""
         for number in range(int(CATCH_UP_S / POLL_S) + 1):
             await asyncio.sleep(number and POLL_S)
             yield

@@ -19,6 +19,8 @@ _Owner = TypeVar("_Owner", Table, Index)
 
 
 class _Billing(NamedTuple):
+    """Whether the restored table has provisioned capacity, and whether the request has a BillingModeOverride."""
+
     provisioned: bool
     overridden: bool
 
@@ -54,6 +56,7 @@ def _global_indexes(
     recorded: Sequence[Index], billing: _Billing, wanted: Sequence[dict[str, Any]] | None
 ) -> tuple[Index, ...]:
     if wanted is None:
+        # Indexes that the request does not list keep their capacity, and need no override of their own.
         return tuple(_with_capacity(index, billing._replace(overridden=False), None, None) for index in recorded)
     return tuple(
         _with_capacity(
@@ -67,7 +70,7 @@ def _global_indexes(
 
 
 def _matched(element: dict[str, Any], recorded: Sequence[Index]) -> Index:
-    """The recorded index with the same layout, under the requested name."""
+    """Return the source table's index with the requested layout, under the requested name. A namesake is preferred."""
     name = element["IndexName"]
     layout = index_of(element).layout if "ProjectionType" in element["Projection"] else None
     for index in sorted(recorded, key=lambda each: each.name != name):
@@ -91,6 +94,10 @@ def _check_indexes(table: Table) -> None:
 def _with_capacity(
     owner: _Owner, billing: _Billing, units: dict[str, int] | None, maxima: dict[str, int] | None
 ) -> _Owner:
+    """Return the table or index with the requested provisioned `units` or on-demand `maxima`.
+
+    Omitted values stay as in the source. A maximum of -1 means that there is none.
+    """
     where, maxima = f" for index {owner.name}" if isinstance(owner, Index) else "", maxima or {}
     _check_maxima(maxima, billing, where, has_units=bool(units))
     if not billing.provisioned:
@@ -103,6 +110,7 @@ def _with_capacity(
         return replace(owner, throughput=Throughput(), on_demand_read=read, on_demand_write=write)
     if not units and billing.overridden:
         raise _invalid(f"Must override ProvisionedThroughput if BillingMode is overridden to PROVISIONED{where}")
+    # An on-demand source has no units to inherit.
     if not units and not owner.throughput.read:
         raise _invalid(f"Must specify provisioned throughput{where}")
     checks.check_throughput_bounds(units)

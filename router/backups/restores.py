@@ -1,4 +1,9 @@
-"""Starts a restore, for both of its operations."""
+"""Starts a restore, for RestoreTableFromBackup and RestoreTableToPointInTime.
+
+It records an empty table and a *job* in the catalog. Some router then runs the job (`restore_job.py`), which fills the
+table from the *archive*, the object store for backups. The job's id derives from the new table's TableId, and that
+derives from the request, so an SDK's retry finds the job of its first attempt.
+"""
 
 from __future__ import annotations
 
@@ -64,7 +69,9 @@ async def start_restore(
         _check_free(name, table_id, backup_arn, context)
         new = Job(RESTORE, 0, name, now).with_details(Restore(source, definition, summary))
         await _create_table(new, restore_job_id(table_id), context, inherits_key="SSESpecificationOverride" not in body)
+        # Get the stored job, and store it only if it is still missing.
         job = await catalog.changes.change_record(JOBS, restore_job_id(table_id), lambda stored: stored or new) or new
+    # The earlier attempt's job has ended without ever getting a table: its table id is still 0.
     elif not (job.running or job.table):
         raise _exists(name)
     restore = job.details(Restore)
@@ -72,9 +79,12 @@ async def start_restore(
 
 
 def _table_id(context: RequestContext) -> str:
-    """Calls with equal ids take the TableIds of one sequence: a first attempt the next, and a retry the last.
+    """Return the new table's TableId, which is the same for all attempts of one SDK call.
 
-    A first attempt that arrives after its retry finds the name taken. So a restore works without the ledger.
+    Separate calls can look identical, so the request determines a whole sequence of ids. A first attempt, which has a
+    nonzero `context.tag`, takes the first id without a job. Any other takes the last one with a job, if there is one. A
+    first attempt that arrives after its retry finds the table's name taken. So a restore works without the internal
+    table in which other operations register their attempts.
     """
 
     def nth(number: int) -> str:
@@ -101,7 +111,7 @@ async def _check_key(folder: TableFolder, source: ArchivedPeriod) -> None:
 
 
 async def _create_table(job: Job, job_id: str, context: RequestContext, *, inherits_key: bool) -> None:
-    """The table and its job are one change, so a restore that is refused cannot start later."""
+    """Store the table and its job in one change, so that a refused restore cannot start later."""
     restore = job.details(Restore)
     try:
         record = CatalogRecord(JOBS.key(job_id), JOBS.encode(job))
@@ -113,6 +123,7 @@ async def _create_table(job: Job, job_id: str, context: RequestContext, *, inher
 
 
 def _check_free(name: str, table_id: str, backup_arn: str, context: RequestContext) -> None:
+    """Raise ApiError if the name or the backup is in use, or if too many restores are running."""
     running = running_restores(context)
     for other in running:
         if other.definition.name == name:
@@ -132,7 +143,7 @@ def _exists(name: str) -> ApiError:
 
 
 def _description(restore: Restore, context: RequestContext) -> dict[str, Any]:
-    """DynamoDB leaves out a few of the members that CreateTable's response has."""
+    """Return the TableDescription. DynamoDB leaves out a few of the members that CreateTable's response has."""
     shown = describe_created(restore.definition, context.region, context.account_id, context.clock.wall())
     del shown["DeletionProtectionEnabled"]
     for index in shown.get("GlobalSecondaryIndexes", ()):

@@ -1,4 +1,8 @@
-"""The archive as the source of an export."""
+"""Reads a table's items or changes from the archive, the object store for backups, for an export job.
+
+Records come in pages, in key order. Each page has the `position`, a row key, at which an interrupted job resumes; an
+empty one means the start. `JobSteps.rest` pauses between pages, to leave the router time for clients.
+"""
 
 from __future__ import annotations
 
@@ -23,14 +27,17 @@ from trizone.router.jobs.table_scan import fraction_at
 
 
 def folder_of(context: JobContext, source: ArchivedPeriod) -> TableFolder:
-    """Raises JobFailedError on a router without an archive."""
+    """Return the source table's folder in the archive. Raises JobFailedError on a router without an archive."""
     if (store := context.storage.archive_of(source.region)) is None:
         raise JobFailedError("NotArchived", "A router has no archive: give all routers the same archive settings")
     return TableFolder(store, source.root, source.table, context.unlock)
 
 
 class ArchivedRecords:
-    """Two `RecordSource`s. `selection` may have a key range, a filter and a projection."""
+    """The records of a full export (`items`) or an incremental one (`changes`).
+
+    `selection` may have a key range, a filter and a projection.
+    """
 
     def __init__(self, context: JobContext, source: ArchivedPeriod, selection: storage_pb2.Query) -> None:
         self._folder = folder_of(context, source)
@@ -58,6 +65,10 @@ class ArchivedRecords:
             yield RecordPage(records, sum(each.size for each in page), next_key(key := page[-1].key), fraction_at(key))
 
     def _change(self, change: NetChange, key_names: Sequence[str], view: str) -> ItemChange:
+        """Convert a change to an export's record. `old` is empty for a new item, and `new` for a deleted one.
+
+        The archive's times are milliseconds that run `offset` ahead of the calendar. The record has microseconds.
+        """
         item, old = load(change.new or change.old), b"" if view == "NEW_IMAGE" else change.old
         keys = dump({name: item[name] for name in sorted(key_names)})
         # The archive rounds times up, and the end of an export's period is exclusive.

@@ -1,4 +1,10 @@
-"""Checks the times of restores and exports against a table's recovery window, in DynamoDB's order."""
+"""Checks the times of restores and exports against a table's recovery window, in DynamoDB's order.
+
+The *window* is the period for which the archive, the object store for backups, can reproduce the table. The archive has
+its own time scale, which can differ from the calendar after a clock was wrong. `window.shown` is in calendar time,
+`window.source.period` in archive time, and `window.timeline` translates. It raises `DoubtfulTimeError` for a time that
+it cannot translate safely. Floats are seconds, and the window's times are milliseconds.
+"""
 
 from __future__ import annotations
 
@@ -23,7 +29,7 @@ ROUNDING_S: Final = 0.005
 
 
 def restore_source(table: Table, time: float | None, window: RecoveryWindow | None) -> ArchivedPeriod:
-    """The table at this time, or at the latest one of its window. Raises ApiError."""
+    """Return the archived state to restore: that at `time`, or the latest if it is None. Raises ApiError."""
     _check_enabled(table)
     if window is None:
         raise ApiError(
@@ -73,6 +79,7 @@ async def export_source(body: dict[str, Any], table: Table, context: RequestCont
 
 
 def _check_period(first: float, last: float, table: Table, context: RequestContext) -> None:
+    """Check the start and end of an incremental export. Raises ApiError."""
     now = context.clock.wall()
     shortest = context.settings.incremental_export_seconds_min
     if first < _created(table, now):
@@ -119,6 +126,7 @@ def _created(table: Table, now: float) -> int:
 
 
 def _milliseconds(time: float) -> int:
+    """Convert seconds to whole milliseconds, rounding down after removing the float's representation error."""
     return math.floor(round(min(max(time, 0), LAST_TIME) * 1000, 2))
 
 

@@ -111,6 +111,7 @@ class Api(msgspec.Struct, frozen=True, eq=False):
         """Return the operation of this name. Raises KeyError unless it is implemented."""
         spec = self.specs[name]
         may_write = not name.startswith(_READING)
+        # Catalog records and the commit records of transactions carry timestamps from the router's clock.
         stores_time = may_write and (spec.plane == "control" or spec.group == "transaction")
         is_audited = may_write and spec.plane == "control" and name not in _ONLY_CHECKING
         return Operation(self, self.prefix + name, self.shapes[name], spec, may_write, stores_time, is_audited)

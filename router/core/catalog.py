@@ -45,6 +45,7 @@ class RouterCatalog(CatalogClient):
 
     def key_refusal(self, table: Table) -> KeyRefusal | None:
         """Return why the table is locked, by its key service or by a fault; None if it is not."""
+        # A real refusal takes precedence over a fault. Faults spare nameless tables, such as internal ones.
         if table.key_refusal or not self.disabled_keys or not table.name:
             return table.key_refusal
         since = self.disabled_keys.get(table.name, self.disabled_keys.get(None))

@@ -76,12 +76,15 @@ class RequestContext(msgspec.Struct, kw_only=True):
     steps: StepRunner
     is_large: bool = False
     """Whether the body is so large that other requests are served between the steps of its planning."""
+    # Empty for a client's own request. A CloudFormation stack sets it, so that it touches only its own resources.
     fixed_id: str = ""
     """The TableId or mapping UUID that the request creates or concerns. A table with another one counts as missing."""
     is_rollback: bool = False
     """Whether a stack is putting back what was stored before, to which the rules for new policies do not apply."""
     held_s: float = 0.0
     """How long the answer was held back on purpose, which does not make the request slow."""
+    # Separate calls of an SDK can have the same invocation id and body, and so the same operation id. The tag lets a
+    # partition tell such a new call from a retry, which it must not apply again.
     tag: int = 0
     """Not 0 for an SDK's first attempt at a write. It differs between requests, even if their invocation ids do not."""
     is_retry: bool = False

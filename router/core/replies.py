@@ -21,6 +21,7 @@ def retryable(error: ApiError) -> bool:
     """Return whether a batch's member that met this error may come back as unprocessed, for the client to retry."""
     if error.type in CONFLICTS or isinstance(error, ThrottledError):
         return True
+    # A stale plan means that a table has changed. The gateway then plans the whole request again.
     return error.status >= 500 and not isinstance(error, StalePlanError)
 
 

@@ -1,4 +1,8 @@
-"""Takes members out of a batch request, and returns them in its response as unprocessed or failed."""
+"""Takes members out of a batch request, and returns them in its response as unprocessed or failed.
+
+Fault injection (`injection.py`) uses this to fail part of a batch. A *member* is one key, write or statement. Its
+*position* counts from 0 through all tables of the request.
+"""
 
 from __future__ import annotations
 

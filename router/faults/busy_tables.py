@@ -2,6 +2,11 @@
 
 Errors and texts: DDB-TABLE-001, 002, 005, 006, 115, 135, 148 to 150, 159 and 369 in the findings of AWS's controller
 for Kubernetes (aws-controllers-k8s/dynamodb-controller, docs/api-quirks).
+
+Trizone makes these changes at once. The fault slow-table (`transitions.py`) imitates DynamoDB's delay with these rules.
+A `Transition` is a change that is shown as unfinished. Its `status` is the table's meanwhile, which is ACTIVE if only
+indexes are busy, and `indexes` has their statuses. `change` is the member of UpdateTable that *occupies* the table,
+that is, makes it UPDATING. `version` and `description` are the table's from before the change.
 """
 
 from __future__ import annotations
@@ -61,6 +66,7 @@ def show(transition: Transition, description: dict[str, Any]) -> None:
     if transition.status != "ACTIVE":
         description["TableStatus"] = transition.status
     for member in _INDEX_LISTS:
+        # A deleted index is already gone from the catalog, so it is put back from the earlier description.
         for index in transition.description.get(member, ()):
             is_listed = any(each["IndexName"] == index["IndexName"] for each in description.get(member, ()))
             if transition.indexes.get(index["IndexName"]) == "DELETING" and not is_listed:

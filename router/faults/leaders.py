@@ -1,4 +1,4 @@
-"""Finds the storage node that a fault means when it names a table."""
+"""Finds the storage node for a fault that targets a table's leader: the one that leads most of its partitions."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ POLL_SECONDS: Final = 0.1
 
 
 async def find_leader(fault: Fault, catalog: RouterCatalog, transport: Transport) -> str:
-    """The node's name. It waits while none of the partitions has a leader. Raises FaultError."""
+    """Return the node's name, waiting while none of the partitions has a leader. Raises FaultError."""
     with suppress(TimeoutError):
         async with asyncio.timeout(ELECTION_SECONDS):
             while True:
@@ -38,6 +38,7 @@ def main_leader(reports: Iterable[node_pb2.Report], partitions: Collection[int])
     """The node that leads most of the partitions, and the first by name among equals."""
     replicas = [(each, report.node.name) for report in reports for each in report.replicas]
     replicas = [(each, name) for each, name in replicas if each.partition in partitions]
+    # The newest election epoch of each partition: in ascending order, the last entry wins.
     epochs = {each.partition: each.epoch for each, _ in sorted(replicas, key=lambda pair: pair[0].epoch)}
     # A leader of an older epoch does not know yet that it was deposed.
     led = Counter(name for each, name in replicas if each.role == "leader" and each.epoch == epochs[each.partition])

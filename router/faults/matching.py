@@ -1,4 +1,8 @@
-"""Decides which members of a request a fault affects."""
+"""Decides which members of a request a fault affects.
+
+A *fault* is a failure that a user injects for a test. Its `table`, `key`, `index` and `operation` narrow it, and match
+everything if they are None. A *member* is one read or write in a request: PutItem has one, and a batch has many.
+"""
 
 from __future__ import annotations
 
@@ -27,7 +31,10 @@ FITS: Final[Mapping[str, Callable[[Operation], bool]]] = {
 
 
 def is_on_items(operation: Operation) -> bool:
-    """A fault that names no operation affects these, so that a test can still create and describe tables."""
+    """Return whether the operation reads or writes items.
+
+    A fault that names no operation affects these, so that a test can still create and describe tables.
+    """
     return operation.spec.members is not None
 
 
@@ -35,6 +42,7 @@ def members_of(operation: Operation, body: dict[str, Any]) -> list[RequestMember
     """The members of a request that has been planned without an error, in order."""
     if operation.spec.members is not None:
         return operation.spec.members(operation.name, body)
+    # Any other operation counts as one member, on the table that its first permission names.
     return [RequestMember(next((ask.table for ask in operation.permissions(body, Arns("", ""))), ""), {})]
 
 
@@ -46,7 +54,10 @@ def may_affect(fault: Fault, operation: Operation) -> bool:
 
 
 def affected(fault: Fault, operation: Operation, members: Sequence[RequestMember]) -> list[int]:
-    """The positions of the members that the fault affects."""
+    """Return the positions of the members that the fault affects.
+
+    The fault "unprocessed" takes the last `fault.items` matches. By default that is all with its key, or else half.
+    """
     found = [position for position, member in enumerate(members) if _matches(fault, operation, member)]
     if fault.kind != "unprocessed":
         return found
@@ -56,6 +67,7 @@ def affected(fault: Fault, operation: Operation, members: Sequence[RequestMember
 
 
 def _matches(fault: Fault, operation: Operation, member: RequestMember) -> bool:
+    # A member of an item operation lacks a table only if it is an invalid statement, which keeps its own error.
     if fault.table not in (None, member.table) or (not member.table and is_on_items(operation)):
         return False
     if not all(_equals(member.attributes.get(name), str(value)) for name, value in (fault.key or {}).items()):
@@ -70,6 +82,7 @@ def _matches(fault: Fault, operation: Operation, member: RequestMember) -> bool:
         case "lost-reply":
             return member.writes or fault.operation is not None
         case "throttle":
+            # A full reason, such as TableWriteKeyRangeThroughputExceeded, also says which accesses it applies to.
             if fault.reason is not None and fault.reason not in CAUSES:
                 of_index, direction, _ = parse_reason(fault.reason)
                 if (direction == "Write") != member.writes or (member.index_name and not of_index):
@@ -79,6 +92,7 @@ def _matches(fault: Fault, operation: Operation, member: RequestMember) -> bool:
 
 
 def _equals(value: AttributeValue | None, text: str) -> bool:
+    """Return whether a key attribute equals `text`, read as a string, number or binary like the attribute."""
     try:
         return value is not None and any(
             canonical_value(value) == canonical_value({type_: text}) for type_ in "SNB" if type_ in value

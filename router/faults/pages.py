@@ -51,7 +51,11 @@ async def empty_page(body: dict[str, Any], context: RequestContext, execute: Exe
 
 
 async def _key_before(first: Item, body: dict[str, Any], context: RequestContext, execute: Execute) -> Item | None:
-    """Return the closest nearby key that the request would pass just before `first`, unless it starts there already."""
+    """Invent a start key from which the request's next row is `first`. Return None if none is found.
+
+    It varies each attribute of `first`, takes the closest variant that is read earlier, and verifies it with a real
+    read. The request's own start key is ruled out, since the client would make no progress.
+    """
     table = context.catalog.table(table_name(body["TableName"]))
     target = find_target(table, body, compile_request(context.operation, body), context.catalog.topology)
     keys: dict[bytes, Item] = {}
@@ -80,6 +84,7 @@ def _nearby(value: dict[str, Any]) -> Iterator[dict[str, Any]]:
         steps = (Decimal("-1e-9"), Decimal("1e-9"), *map(Decimal, range(1, others + 1)))
         yield from ({"N": str(_NUMBERS.add(Decimal(text), step))} for step in steps)
     elif type_ == "S":
+        # Lower the last character and append a high one. If it cannot be lowered safely, drop it.
         below = chr(ord(text[-1]) - 1) + "~" if " " < text[-1] < "\ud800" else ""
         yield from ({"S": each} for each in (text[:-1] + below, f"{text} ", *(f"{text}{n}" for n in range(others))))
     else:

@@ -1,4 +1,7 @@
-"""Splits a table's partitions for the fault split-shards. These are ordinary splits, which auto-admin orders."""
+"""Splits a table's partitions for the fault split-shards. These are ordinary splits, which auto-admin orders.
+
+A split closes the stream shard of the partition, the *parent*, and opens one in each child. That tests stream readers.
+"""
 
 from __future__ import annotations
 
@@ -20,7 +23,7 @@ POLL_SECONDS: Final = 0.02
 
 
 async def split_shards(fault: Fault, catalog: RouterCatalog) -> None:
-    """Return once the catalog lists the children. Raises FaultError."""
+    """Split the fault's partitions, and wait until the catalog lists their children. Raises FaultError."""
     try:
         parents = _parents(fault, catalog.table(str(fault.table)), catalog.topology)
         jobs = {f"{SPLIT_JOB}-{parent.id}-{catalog.topology.version}": parent for parent in parents}
@@ -42,6 +45,7 @@ def partitions_for(fault: Fault, table: Table, topology: Topology) -> tuple[Part
     if table.keys.hash[0] not in fault.key:
         raise FaultError(f"The key must include {table.keys.hash[0]!r}.")
     key = canonical_item({name: {table.attribute_types[name]: str(value)} for name, value in fault.key.items()})
+    # Without a sort key, the hash of the partition key selects the partition.
     whole = len(key) == len(table.keys.attributes)
     row = row_key(table.keys, table.attribute_types, key) if whole else index_partition_hash(table.keys, key)
     return (topology.partition_for(table.id, row),)

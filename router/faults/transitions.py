@@ -71,6 +71,8 @@ class TableTransitions:
     def _with_transitions(
         self, operation: Operation, body: dict[str, Any], context: RequestContext, plan: Plan, *, waits: bool
     ) -> Plan:
+        """Return `plan`, or one that applies transitions if the request concerns an affected table."""
+        # Only the APIs other than DynamoDB and its Streams have a prefix.
         if operation.api.prefix:
             return plan
         if operation.name == "ListTables":
@@ -99,6 +101,7 @@ class TableTransitions:
         await self._agent.catch_up(COUNT_TIMEOUT_S)
 
     def _shown(self, name: str) -> list[Transition]:
+        """Return the table's announced transitions whose changes have reached this router's catalog."""
         return [each for each in self._by_table.get(name, ()) if busy_tables.is_shown(each, self._catalog.topology)]
 
     async def _list_tables(self, body: dict[str, Any]) -> bytes:
@@ -108,6 +111,7 @@ class TableTransitions:
     async def _on_items(self, operation: Operation, body: dict[str, Any], context: RequestContext) -> bytes:
         """Refuse a read of a new index. The catalog hides a table that is CREATING, so each operation misses it."""
         await self._catch_up()
+        # Batches and transactions, which have a `group`, cannot read indexes.
         for member in members_of(operation, body) if not operation.spec.group else ():
             for each in self._shown(member.table):
                 if error := busy_tables.refused_index_read(each, operation.name, member.index_name):
@@ -142,6 +146,7 @@ class TableTransitions:
         if not (ids := self._matching(operation, name)):
             return await _execute(operation, body, context)
         if operation.name == "CreateTable":
+            # Choose the TableId now, because the announcement must name it.
             context = replace(context, fixed_id=context.new_id())
         if not (phases := _phases(operation.name, name, body, context)):
             return await _execute(operation, body, context)

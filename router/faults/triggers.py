@@ -1,4 +1,8 @@
-"""The faults that delay a trigger's batches or deliver them twice."""
+"""The faults that delay a trigger's batches or deliver them twice.
+
+A *trigger* sends batches of a table's stream records to a function. A fault may be limited to a number of batches, so
+the cluster's fault controller counts each *hit*. A fault whose `table` is None applies to all tables.
+"""
 
 from __future__ import annotations
 
@@ -14,7 +18,7 @@ if TYPE_CHECKING:
 
 
 class BatchFaults:
-    """A router's `TriggerFaults`."""
+    """The active faults of these kinds, which a trigger asks before it delivers a batch."""
 
     def __init__(self, agent: FaultAgent) -> None:
         self._agent = agent
@@ -25,18 +29,18 @@ class BatchFaults:
         self._faults = {id_: fault for id_, fault in state.faults.items() if fault.kind in TRIGGER_KINDS}
 
     def affects(self, table: str) -> bool:
-        """As `TriggerFaults.affects`."""
+        """Return whether a fault is set for this table's triggers."""
         return any(fault.table in (None, table) for fault in self._faults.values())
 
     async def take(self, table: str) -> InjectedFaults:
-        """As `TriggerFaults.take`."""
+        """Count one batch as a hit, and return its delay and whether to deliver it twice."""
         from trizone.cluster.consumer.ports import InjectedFaults
 
         slow, twice = await self._hit("slow-trigger", table), await self._hit("duplicate-batch", table)
         return InjectedFaults(slow.delay or 0.0 if slow else 0.0, twice is not None)
 
     async def _hit(self, kind: str, table: str) -> Fault | None:
-        """The oldest matching fault that has batches left."""
+        """Count a hit on the oldest matching fault that has batches left, and return that fault, or None."""
         ids = [id_ for id_, fault in self._faults.items() if fault.kind == kind and fault.table in (None, table)]
         try:
             counted = await self._agent.command(CountHit(ids), COUNT_TIMEOUT_S) if ids else []

@@ -28,7 +28,7 @@ _FEATURES = {  # by kind or option
 def check_fault(
     fault: Fault, topology: Topology, operations: Mapping[str, Operation], regions: Collection[str]
 ) -> None:
-    """Raises FaultError."""
+    """Raise FaultError if the fault names something unknown, or has options that do not fit the cluster."""
     if fault.node is not None:
         check_known("node", fault.node, {node.name for node in topology.nodes.values()})
     if fault.zone is not None:
@@ -46,6 +46,7 @@ def check_fault(
     if fault.table is not None:
         if (table := topology.table_named(fault.table)) is not None:
             _check_table(fault, table)
+        # Only a fault that can affect a table's creation may name a table that does not exist yet.
         elif fault.operation != "CreateTable" and fault.kind != "slow-table":
             check_known("table", fault.table, topology.table_names())
 
@@ -63,6 +64,7 @@ def _check_operation(fault: Fault, operation: str, operations: Mapping[str, Oper
 
 
 def _check_reason(fault: Fault, reason: str) -> None:
+    """Check a full throttling reason: it must concern an index exactly if the fault names one."""
     try:
         of_index, _, _ = parse_reason(reason)
     except ValueError:

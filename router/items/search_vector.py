@@ -34,6 +34,7 @@ def search_vector(elements: list[dict[str, Any]]) -> bytes:
 
 
 def _packed(elements: list[dict[str, Any]]) -> bytes | None:
+    """Pack the elements as 32-bit floats. Return None unless each is exactly `{"N": text}` with a finite number."""
     with suppress(KeyError, TypeError, ValueError, OverflowError):
         texts = [element["N"] for element in elements]
         # `float` also reads blanks, underscores, "nan" and the digits of other scripts.

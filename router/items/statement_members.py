@@ -1,4 +1,4 @@
-"""Lists the items that PartiQL statements read or write, as `members` does for other requests."""
+"""Lists the items that PartiQL statements read or write, for fault injection and for the display of requests."""
 
 from __future__ import annotations
 
@@ -12,11 +12,12 @@ from trizone.dynamo.errors import ApiError
 
 
 def statement_items(_operation: str, body: dict[str, Any]) -> list[RequestMember]:
-    """Of the operations of PartiQL."""
+    """Return one member for each statement of a batch, a transaction or a single ExecuteStatement."""
     return list(map(_statement, body.get("Statements") or body.get("TransactStatements") or [body]))
 
 
 def _statement(request: dict[str, Any]) -> RequestMember:
+    """Describe a statement by its table, and by the attributes that it inserts or that its WHERE clause fixes."""
     try:
         parsed = parse(request["Statement"])
         statement, values = parsed.statement, parsed.fill(request.get("Parameters"))

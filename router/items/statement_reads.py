@@ -1,4 +1,12 @@
-"""SELECT: the same reads as Query and Scan, planned from a statement."""
+"""Plans and runs a PartiQL SELECT, with the same calls to storage nodes as GetItem, Query and Scan.
+
+ExecuteStatement calls `plan_read`; batches and transactions call `selected_row`. The WHERE clause becomes a filter and
+a list of *ranges*: key conditions, each on one partition key. Without ranges the statement is a scan. *Narrowing* cuts
+a range into the *spans* of row keys, the encoded keys of items, that can match the filter.
+
+DynamoDB divides a statement differently, into *key reads*. They are computed to give its errors and, under the optional
+strict rule `PAGES_OF_TEN_READS`, its pages. The statement then runs `in_key_order`, and its NextToken records that.
+"""
 
 from __future__ import annotations
 
@@ -83,6 +91,7 @@ def plan_read(
 def _read(
     select: Select, values: list[AttributeValue], body: dict[str, Any], table: Table, context: RequestContext
 ) -> _Read:
+    """Resolve the statement's table or index, its ranges, and the position in its NextToken. Raises ApiError."""
     projection = columns.node_projection(select)
     target = _target(select, body, table, projection, context)
     rules, token = context.strict_rules, body.get("NextToken")
@@ -122,6 +131,7 @@ def _checked_plan(
     reading = plan_select(select, values, keys)
     if target.index is not None and reading.ranges:
         check_key_paths(select.where, keys, rules)
+    # The first key attribute that is compared with a value of another type, if any.
     wrong = next(filter(None, (mistyped_key(each, values, table) for each in reading.ranges)), {})
     reads = key_reads(select.where, values, keys) if rules or wrong or needs_reads else []
     if reads:  # where DynamoDB scans, a value of the wrong type only matches nothing
@@ -189,6 +199,7 @@ async def _read_pages(read: _Read, page: Page, context: RequestContext) -> tuple
 async def _read_partition_key(read: _Read, number: int, page: Page, context: RequestContext) -> bool:
     """Add the rows of one range to the page. True if the page is full."""
     key_condition, after = read.reading.ranges[number], b""
+    # A key of the wrong type matches nothing, but is still charged as a read.
     if mistyped_key(key_condition, read.values, read.target.table):
         page.round_up()
         return False
@@ -203,6 +214,7 @@ async def _read_partition_key(read: _Read, number: int, page: Page, context: Req
             page.end_in(span)
         if full:
             return True
+    # If nothing was read, a complete key without an item still counts towards the Limit.
     if read.start.in_key_order and page.limit_left == limit_left and read.target.index is None:
         return item_key(key_condition, read.values, read.target.keys) is not None and page.count_missing_item()
     return False
@@ -247,6 +259,7 @@ def _row_within(read: _Read, start: bytes, end: bytes) -> bytes:
 
 
 def _body(read: _Read, page: Page, number: int, body: dict[str, Any]) -> bytes:
+    """Return the response. It has a NextToken if the page ends within the range `number`, or just before it."""
     last = page.last_key_attributes
     token = ""
     if last or 0 < number < len(read.reading.ranges):
@@ -264,8 +277,9 @@ def _body(read: _Read, page: Page, number: int, body: dict[str, Any]) -> bytes:
 
 
 def _single_row(select: Select, values: list[AttributeValue], table: Table) -> bytes:
-    """The row key, if the statement names one valid key of the table and nothing else."""
+    """Return the row key if the statement names one valid key of the table and nothing else, or else b""."""
     found = None if select.source.index or select.order else item_key(select.where, values, table.keys)
+    # `found` is the key and the rest of the condition.
     if found is None or found[1] is not None:
         return b""
     try:

@@ -1,5 +1,8 @@
-"""INSERT, UPDATE, DELETE and EXISTS: the same writes and checks of one item as the plain operations', planned from a
-statement."""
+"""Compiles PartiQL's INSERT, UPDATE, DELETE and EXISTS into a storage node's write or check of one item.
+
+ExecuteStatement calls `plan_write`; batches and transactions call `write_of`. `values` are the statement's literals and
+parameters, to which it refers by index. A `row` is an item's encoded key.
+"""
 
 from __future__ import annotations
 
@@ -48,6 +51,7 @@ class StatementWrite:
     def call(self, context: RequestContext, index: int = 0) -> Call:
         """The write on its own; `index` is its number in a batch."""
         assert not isinstance(self.operation, storage_pb2.Check)
+        # By this id and the tag, the partition recognizes a retry and does not write twice.
         operation_id = context.operation_id(index)
         return Call(self.table, self.row, self.operation, operation_id, request_id=context.request_id, tag=context.tag)
 
@@ -124,6 +128,7 @@ def _insert(value: AttributeValue, table: Table) -> StatementWrite:
 
 
 def _update(statement: Update, values: list[AttributeValue], table: Table, return_old: bool) -> StatementWrite:
+    """Compile an UPDATE. Unlike UpdateItem, it fails if the item does not exist."""
     key, rest = _key(statement.where, values, table, NO_KEY)
     check_update_keys(statement.update, table.keys)
     exists: tree.Condition = tree.AttributeExists(tree.Path((table.keys.hash[0],)))
@@ -141,7 +146,7 @@ def _update(statement: Update, values: list[AttributeValue], table: Table, retur
 
 
 def _delete(statement: Delete, values: list[AttributeValue], table: Table, return_old: bool) -> StatementWrite:
-    """The condition applies only if the item exists."""
+    """Compile a DELETE. The rest of its WHERE clause must hold only if the item exists."""
     key, rest = _key(statement.where, values, table, NO_KEY)
     condition = None if rest is None else _wire(tree.Or(_missing(table), rest), values, return_old)
     row = row_key(table.keys, table.attribute_types, key)
@@ -160,6 +165,7 @@ def _check(statement: Exists, values: list[AttributeValue], table: Table, return
 def _key(
     where: tree.Condition | None, values: list[AttributeValue], table: Table, wrong: str
 ) -> tuple[Item, tree.Condition | None]:
+    """Split a WHERE clause into a valid key and the remaining condition. Without a key, raise the message `wrong`."""
     found = item_key(where, values, table.keys)
     if found is None:
         raise validation(wrong, Reason.INVALID_STATEMENT)

@@ -1,4 +1,8 @@
-"""Writes many items to a table whose partitions and indexes may change meanwhile. It uses none of its capacity."""
+"""Writes many items to a table whose partitions and indexes may change meanwhile. It uses none of its capacity.
+
+Bulk puts, imports and restores call `write_all`. Each write has an *operation id*, by which its partition recognizes it
+when it is sent again. A table is `loading` while the job that created it fills it, and clients cannot use it yet.
+"""
 
 from __future__ import annotations
 
@@ -44,7 +48,7 @@ async def write_all(context: JobContext, table: Table, writes: Iterable[BulkWrit
             table, pending = newest, [write for write in pending if write.key not in rejected]
         groups = _grouped(pending, table, context.executor.topology)
         replies = await context.executor.call_all([_call(table, group) for group in groups])
-        context.table(table.id)
+        context.table(table.id)  # raises if it was deleted meanwhile
         pending = [write for pair in zip(groups, replies, strict=True) for write in _unwritten(*pair, rejected)]
         if pending:
             await asyncio.sleep(PAUSE_S)
@@ -52,11 +56,12 @@ async def write_all(context: JobContext, table: Table, writes: Iterable[BulkWrit
 
 
 def nth_operation_id(first: int, number: int) -> int:
-    """Distinct ids that are spread over all 64 bits."""
+    """Return the id with this number in a sequence that is spread over all 64 bits. It is never 0."""
     return (first + number * 0x9E3779B97F4A7C15) % (1 << 64) or 1
 
 
 def _invalid(table: Table, writes: Iterable[BulkWrite]) -> dict[bytes, ApiError]:
+    """Return the errors, by key, of the writes whose items do not fit the keys of the table's indexes."""
     errors = {}
     for write in writes:
         try:
@@ -67,9 +72,11 @@ def _invalid(table: Table, writes: Iterable[BulkWrite]) -> dict[bytes, ApiError]
 
 
 def _grouped(writes: Iterable[BulkWrite], table: Table, topology: Topology) -> list[list[BulkWrite]]:
+    """Divide the writes into calls, each for one partition and within the limits of a call."""
     groups: list[list[BulkWrite]] = []
     high, size = b"", 0
     for write in sorted(writes, key=lambda each: each.key):
+        # `high` is where the current group's partition ends. It is empty at first, so the first write opens a group.
         if write.key >= high or len(groups[-1]) >= CALL_WRITES_MAX or size + len(write.item) > CALL_BYTES_MAX:
             groups.append([])
             high, size = topology.partition_for(table.id, write.key).high, 0
@@ -104,6 +111,7 @@ def _unwritten(
         if result.failure.type in CONFLICTS:
             write.operation_id = nth_operation_id(write.operation_id + 1, 0)  # the old id may replay the conflict
             again.append(write)
+        # REPLY_TRIMMED is a success: an earlier try was applied, and only its reply is no longer stored.
         elif result.HasField("failure") and (error := error_of(result.failure)).reason is not Reason.REPLY_TRIMMED:
             if error.status >= 500:
                 raise error

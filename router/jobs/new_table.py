@@ -1,4 +1,10 @@
-"""A table that a job creates and fills. While it is `loading`, clients see it as CREATING and cannot use it."""
+"""A table that a job creates and fills. While it is `loading`, clients see it as CREATING and cannot use it.
+
+Imports and restores call `create_table`, store their rows, and then call `finish_load` and `open_table`. `run.job` is
+the job's record, and its `table` is the table's id, or 0 before it is recorded. Rows are stored as sorted *blocks*, in
+one or more passes called *rounds*. A round's *fence* is a rising number by which nodes refuse earlier rounds. The
+`derived_indexes`, global and vector ones, are filled asynchronously from the table's log.
+"""
 
 from __future__ import annotations
 
@@ -80,6 +86,7 @@ class IndexPace:
             if self._lag_bytes >= INDEX_LAG_BYTES:
                 await _await_indexes(self._run)
                 self._lag_bytes = 0
+                # The wait must not count against the job's share of the router's time.
                 self._steps.begin()
             if has_indexes:
                 self._lag_bytes += sum(len(key) + len(body) for key, _, body in page)
@@ -99,7 +106,7 @@ async def finish_load(run: JobRun, size: int) -> None:
         indexes = [index.table for index in context.table(run.job.table).derived_indexes]
         for table_id in (run.job.table, *indexes):
             await store_checks.verify_stores(context.transport, lambda: context.catalog.topology, table_id)
-    context.table(run.job.table)
+    context.table(run.job.table)  # raises if it was deleted meanwhile
 
 
 async def _await_indexes(run: JobRun) -> None:
@@ -114,6 +121,7 @@ async def _await_index(run: JobRun, index_table: int, name: str) -> None:
     lacking: dict[int, int] = {}  # by partition: the position that the index still lacks, or 0
 
     async def lacks_writes(partition: Partition) -> bool:
+        # The first call has no position, which asks for all writes so far. 0 means that the index has caught up.
         if (position := lacking.get(partition.id)) != 0:
             wait = storage_pb2.IndexWait(index_table=index_table, position=position, wait_ms=INDEX_WAIT_MS)
             reply = await context.executor.call(Call.to(partition, table, storage_pb2.Statistics(index_wait=wait)))

@@ -46,6 +46,7 @@ class JobRunner:
         self._tasks: dict[str, asyncio.Task[None]] = {}
         self._runs: dict[str, JobRun] = {}
         self._time = RunningTime(context.clock, 2 * HEARTBEAT_S)
+        # Each running job's record, and since when it has been unchanged.
         self._seen: dict[str, tuple[Job, float]] = {}
         self._supervised = Tasks()
 
@@ -60,6 +61,7 @@ class JobRunner:
     async def close(self) -> None:
         """Stop working, and release the jobs so that other routers continue at once."""
         runs = list(self._runs.values())
+        # Without workers, no further job is claimed.
         self._workers = {}
         await self._supervised.stop()
         for run in runs:
@@ -76,6 +78,10 @@ class JobRunner:
             await catalog.wait_for(epoch, version + 1, HEARTBEAT_S if self._seen else 60.0)
 
     def _claim_free_jobs(self) -> None:
+        """Start a task for each job that has no owner, is this router's, or whose owner has gone silent.
+
+        A job that is being cancelled only needs to be ended, so it may exceed `JOBS_AT_ONCE`.
+        """
         now, before = self._time.now(), self._seen
         self._seen = {
             job_id: before[job_id] if job_id in before and before[job_id][0] == job else (job, now)
@@ -94,6 +100,8 @@ class JobRunner:
             self._claim_free_jobs()
 
     async def _own(self, job_id: str, seen: Job) -> None:
+        """Claim the job if its record is still as `seen`, and run it to its end."""
+
         def claim(job: Job | None) -> Job | None:
             if job != seen:
                 return job
@@ -115,7 +123,7 @@ class JobRunner:
 
 
 async def _run_to_end(run: JobRun, worker: Worker) -> None:
-    """Raises ClaimLostError."""
+    """Run the worker, clean up after a failure, and save the job's final state. Raises ClaimLostError."""
     try:
         if run.job.attempts > ATTEMPTS_MAX:
             raise JobFailedError("InternalServerError", f"{ATTEMPTS_MAX} routers stopped while they ran the job")
@@ -131,6 +139,7 @@ async def _run_to_end(run: JobRun, worker: Worker) -> None:
 
 
 async def _with_heartbeats(run: JobRun, work: Callable[[JobRun], Awaitable[None]], *, cancellable: bool) -> None:
+    """Run `work`, and save the job every `HEARTBEAT_S` meanwhile. If `cancellable`, a user's request stops it."""
     task = start(lambda: _with_retries(run, work))
     try:
         while not (cancellable and run.job.cancelling):
@@ -160,6 +169,7 @@ async def _with_retries(run: JobRun, work: Callable[[JobRun], Awaitable[None]]) 
         except Exception as error:
             _log.exception("job %s failed", run.id)
             raise JobFailedError("InternalServerError", "The router's log has the cause") from error
+        # `parts` is the job's progress. An outage is timed from the first failure after the last progress.
         if run.job.parts != parts:
             parts, since = run.job.parts, clock.boottime()
         outage_s = clock.boottime() - since

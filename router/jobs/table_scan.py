@@ -1,4 +1,9 @@
-"""Reads a live table in the order of its row keys, which does not depend on how it is partitioned."""
+"""Reads a live table in the order of its row keys, which does not depend on how it is partitioned.
+
+An export uses this when it does not read from the archive. A damaged disk must not cause an export that silently lacks
+items, so each node verifies its store before it serves a scan with a new id, and again at the partition's end.
+`JobSteps` and `context.share` limit the time that the job takes from the router's clients.
+"""
 
 from __future__ import annotations
 
@@ -41,9 +46,11 @@ async def scan_table(
         query.start, query.end = start, min(end, partition.high)
         try:
             page = await _read(context, partition, query)
+            # The partition has no more rows, so ask for the second verification.
             if not page.last_key:
                 query.is_recheck, query.limit = True, 1
                 await _read(context, partition, query)
+        # The table or its partitions have changed: look them up again.
         except StalePlanError:
             await asyncio.sleep(PAUSE_S)
             continue

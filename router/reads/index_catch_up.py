@@ -28,6 +28,8 @@ async def let_indexes_catch_up(table: Table, executor: CallRunner) -> None:
             async with asyncio.timeout(TIMEOUT_S):
                 while True:
                     reply = await executor.call(Call.to(partition, table, storage_pb2.Statistics(index_wait=wait)))
+                    # The reply has the log position that the index has yet to reach, or 0 once it has caught up. Asking
+                    # for that position from now on keeps later writes from prolonging the wait.
                     wait.position = reply.statistics.index_lacks
                     if not wait.position:
                         return

@@ -1,4 +1,9 @@
-"""Merges the partitions' replies to a search into its best hits, and says which range to ask again. Pure."""
+"""Merges the partitions' replies to a search into its best hits, and says which range to ask again. Pure.
+
+Each partition returns its nearest rows, the *hits*, ordered by distance and key. A reply may be cut short, which leaves
+a *remainder*. A hit is *certain* once no remainder can hold a better one. SearchVectors calls `add` for each reply,
+asks for `next_remainder` until there is none, and then calls `body`.
+"""
 
 from __future__ import annotations
 
@@ -22,7 +27,7 @@ _FLOAT: Final = struct.Struct("<f")
 
 
 class _Hit(NamedTuple):
-    """A copy, since a message's part would keep the whole reply in memory."""
+    """One hit, copied out of its protobuf message, whose parts would keep the whole reply in memory."""
 
     distance: float
     key: bytes
@@ -51,9 +56,11 @@ class BestHits:
     def add(self, keys: KeyRange, reply: storage_pb2.QueryReply) -> None:
         """Take the reply for a range. Of a row that a write has moved between two replies, the better hit stays."""
         hits, held = reply.hits, self._hits
+        # The partition may have more if the reply has reached its size limit (`last_key`) or the requested count.
         if hits and (reply.last_key or len(hits) >= self.missing):
             self._remainders.append(Remainder(hits[-1].distance, hits[-1].key, keys))
         known = {hit.key for hit in held}
+        # The distance and key that a hit must beat, once the list is full.
         worst = held[-1][:2] if len(held) == self._count else None
         for hit in hits:
             if worst is not None and (hit.distance, hit.key) > worst:
@@ -83,6 +90,7 @@ class BestHits:
 
     def body(self, space: VectorSpace, *, with_capacity: bool) -> bytes:
         """The response. DynamoDB does not publish its formula for the capacity; ours grows as that does."""
+        # Nodes negate a dot product, so that a smaller distance is always better.
         sign = -1 if space.distance == "DOT_PRODUCT" else 1
         parts = [b'{"SearchResults":[']
         for hit in self._hits:

@@ -50,8 +50,11 @@ class Page:
         """The items as comma-separated JSON, in chunks by reply."""
         self._count = 0
         self._scanned_count = 0
+        # The bytes read, for the page's limit and for its cost. They differ only for items with indexed vectors.
         self._size = self._charged_size = 0
+        # The read units of the whole items that a local index has fetched from its table.
         self._fetched_units = 0
+        # Both sizes as the last `round_up` left them.
         self._rounded_sizes = (0, 0)
         self.admitted = False
         """A partition has served part of the page, so no other may throttle it."""
@@ -75,6 +78,7 @@ class Page:
             self.limit_left -= reply.scanned_count
             if self.limit_left <= 0:
                 return True
+        # A node sends a last key only if it has stopped at a limit.
         return bool(self._last_key)
 
     def count_missing_item(self) -> bool:
@@ -163,6 +167,7 @@ def segment_hashes(segment: int, total: int) -> tuple[bytes, bytes]:
 
 def is_segment_start(hash_: bytes) -> bool:
     """Whether a segment begins at this hash, for any TotalSegments up to DynamoDB's maximum of a million."""
+    # A segment begins at the fraction Segment / TotalSegments of all hashes, so try the closest such fraction.
     nearest = Fraction(int.from_bytes(hash_[:HASH_SIZE], "big"), HASHES).limit_denominator(1_000_000)
     return nearest < 1 and segment_hashes(nearest.numerator, nearest.denominator)[0] == hash_
 

@@ -3,6 +3,9 @@
 If no row can follow, DynamoDB neither returns a LastEvaluatedKey nor accepts an ExclusiveStartKey. That applies to the
 only row of `sk = :s`, the bound of `sk <= :s`, and that of `sk >= :s` in reverse. Index keys are not unique, so in an
 index a row can always follow (measured, October 2026: ExtendDB, start_key.rs).
+
+A *row key* is the hash of the partition key (`HASH_SIZE` bytes), followed by the encoded sort key. The branches below
+only choose the text that DynamoDB gives for each kind of invalid start key.
 """
 
 from __future__ import annotations
@@ -48,7 +51,10 @@ class QueryRange(msgspec.Struct, frozen=True):
             raise validation(_OUTSIDE if (self.start, self.end) == (hashed, prefix_end(hashed)) else _NO_RESTART)
 
     def _refuse_end(self, *, same: bool) -> None:
-        """Refuse the last row key of the range; `same`: it has the partition key that is asked for."""
+        """Raise the error for a start key whose sort key is the last of the range.
+
+        `same` says that it has the queried partition key. If not, this may return, and the caller reports that instead.
+        """
         if self.end == next_key(self.start):  # sk = :s
             text = _INVALID
         elif self.end == prefix_end(self.start):  # begins_with(sk, :s)

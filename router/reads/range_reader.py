@@ -19,6 +19,8 @@ async def read_range(context: RequestContext, table: Table, query: storage_pb2.Q
     """
     executor = context.executor
     start, end, after, reverse = query.start, query.end, query.after, query.reverse
+    # The id of the partition that last reported a split, or 0. If the topology still leads to it, its children are
+    # unknown here, and the gateway must plan the request again.
     split = 0
     while True:
         partition = first_partition(executor.topology, table, start, end, after, reverse=reverse)
@@ -27,6 +29,7 @@ async def read_range(context: RequestContext, table: Table, query: storage_pb2.Q
         part = storage_pb2.Query()
         part.CopyFrom(query)
         part.start, part.end, part.after = max(start, partition.low), min(end, partition.high), after
+        # `admitted` says that another partition has begun the page, so this one must not throttle it.
         part.limit, part.max_bytes, part.admitted = page.limit_left, page.bytes_left, page.admitted
         try:
             reply = await executor.call(query_call(context, table, part, partition, brief=page.brief))
@@ -57,6 +60,9 @@ def first_partition(
 def query_call(
     context: RequestContext, table: Table, query: storage_pb2.Query, partition: Partition, *, brief: bool = False
 ) -> Call:
-    """The call for a query whose range lies in `partition`."""
+    """Return the call for a query whose range lies in `partition`. Any replica may answer unless it is consistent.
+
+    `brief` says that the client wants no consumed capacity, so the node need not work out the cost of vectors.
+    """
     brief = brief and bool(table.vector_indexes)  # it changes no other read
     return Call(table, query.start, query, 0, not query.consistent, context.request_id, 0.0, partition.id, brief)

@@ -1,4 +1,9 @@
-"""The target of a Query or Scan, a table or an index: the location of its rows and their key order."""
+"""The target of a Query or Scan, a table or an index: the location of its rows and their key order.
+
+Nodes order rows by their *row key*: the hash of the partition key, followed by the encoded sort key. In an index the
+item's own row key follows, so equal index keys share a prefix. `next_key` gives the first key after a key, and
+`prefix_end` the first after all keys with a prefix. `projected_names` is None if an index has all attributes.
+"""
 
 from __future__ import annotations
 
@@ -35,7 +40,9 @@ INVALID_START = "The provided starting key is invalid"
 
 
 class ReadTarget(msgspec.Struct, frozen=True):
-    """`table` is the requested table. `rows` is the table that stores the rows: the same, or a global index's own.
+    """The table or index that a request reads.
+
+    `table` is the requested table. `rows` is the table that stores the rows: the same, or a global index's own.
     `local_index` is a local index's number, from 1. `fetch`: the request needs attributes that it does not project.
     """
 
