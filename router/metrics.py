@@ -104,13 +104,13 @@ class RequestMetrics:
         from prometheus_client.core import CounterMetricFamily
 
         labels = ("table", "operation")
-        told = (
+        descriptions = (
             ("requests", "Requests to a table that succeeded."),
             ("request_seconds", "The sum of their times."),
             ("request_errors", "Requests to a table that failed."),
             ("throttled_requests", "Of those, the ones that were throttled as a whole."),
         )
-        for index, (name, text) in enumerate(told):
+        for index, (name, text) in enumerate(descriptions):
             family = CounterMetricFamily(f"trizone_router_table_{name}", text, labels=labels)
             for of_table, counts in self._tables.items():
                 family.add_metric(of_table, counts[index])

@@ -12,7 +12,10 @@ from trizone.router.core.api import Operation
 
 TEXT_MAX: Final = 300
 DESCRIBED_BYTES_MAX: Final = 16 << 10
-"""Of a batch or transaction that nobody watches. Parsing costs up to 17 ms a KB, even if the request was refused."""
+"""A larger batch or transaction is described only while a tool watches the requests.
+
+Parsing costs up to 17 ms a KB, even if the request was refused.
+"""
 _ATTEMPT: Final = re.compile(rb"attempt=([0-9]{1,6})")
 
 

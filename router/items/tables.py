@@ -1,4 +1,8 @@
-"""Resolves table names, allowing for a local catalog that lags briefly."""
+"""Resolves table names, allowing for a local catalog that lags briefly.
+
+Operations on items build their plans through these functions. A known table is planned at once; only a miss needs a
+`Work` plan, which runs as a task. `check_key` raises ApiError if the table's encryption key cannot be used.
+"""
 
 from __future__ import annotations
 

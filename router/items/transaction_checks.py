@@ -53,9 +53,10 @@ def check_items_once(members: Sequence[Placed]) -> None:
 
 
 def raise_invalid(count: int, invalid: Invalid) -> None:
-    """Raises the error for members that do not match their tables, if there are any.
+    """Raise the error for the actions that do not fit their tables, if any of the `count` actions is `invalid`.
 
-    A key that is empty is an error of the request; all else cancels the transaction (dynoxide's captures of 2026).
+    Validation errors cancel the transaction, with a reason for each action. An empty key or another type of error fails
+    the request as a whole (DynamoDB's responses, as the dynoxide project captured them in 2026).
     """
     for error in invalid.values():
         if error.reason is Reason.EMPTY_KEY or error.type != "ValidationException":

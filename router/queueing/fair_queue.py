@@ -95,6 +95,7 @@ class FairQueue(Generic[_Request]):
         flow = self._flows.get(flow_name) or self._new_flow(flow_name)
         if flow.waiting_bytes >= WAITING_BYTES_MAX // 2:
             return False
+        # The last fifth of the memory is kept for light requests of flows that have none waiting.
         has_priority = not flow.waiting and weight <= LIGHT_WEIGHT_MAX
         if self.waiting_bytes >= (WAITING_BYTES_MAX if has_priority else WAITING_BYTES_MAX * 4 // 5):
             return False

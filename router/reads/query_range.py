@@ -41,6 +41,7 @@ class QueryRange(msgspec.Struct, frozen=True):
         """Raises ValidationException if the query could not have ended at this row key."""
         if self.single:
             raise validation(_INVALID)
+        # `here` below is the start key's sort key under the queried partition key, so it equals `row` if those agree.
         hashed = self.start[:HASH_SIZE]
         here = hashed + row[HASH_SIZE:]  # sort key errors take precedence over a wrong partition key
         if not self.start <= here < self.end:

@@ -1,4 +1,9 @@
-"""Makes a stack's requests with its caller's permissions, and waits out the failures that pass."""
+"""Makes the API requests that deploy a CloudFormation stack, with its caller's permissions, and retries them.
+
+A *step* is a function that looks at a `Site`, a snapshot of the cluster and the stack's settings, and yields the
+requests that a resource still needs. It is evaluated anew for each retry. A resource's `fixed_id` is its TableId or
+UUID, which keeps a request from touching another resource of the same name.
+"""
 
 from __future__ import annotations
 
@@ -49,7 +54,10 @@ async def run_in_thread(work: Callable[[], _T]) -> _T:
 
 
 async def in_turn(work: Callable[[], _T]) -> _T:
-    """As `run_in_thread`, for a request's template. Running operations do not wait behind these. Raises ApiError."""
+    """Process a request's template on a second thread, so that running operations do not wait behind it.
+
+    Raises ApiError if too many templates are waiting.
+    """
     if not _places.acquire(blocking=False):
         raise ApiError("Throttling", "Rate exceeded: too many templates are waiting to be read.")
     try:
@@ -59,10 +67,14 @@ async def in_turn(work: Callable[[], _T]) -> _T:
 
 
 class StackCalls:
-    """All methods raise ApiError. One with a status of 500 or more means that the outcome is unknown."""
+    """The sender of one stack's requests.
+
+    All methods raise ApiError. One with a status of 500 or more means that the outcome is unknown.
+    """
 
     def __init__(self, context: RequestContext, dry_run: DryRun, stack_name: str) -> None:
         self.context, self._dry_run, self._stack_name = context, dry_run, stack_name
+        # Which existing tables the deployment may make part of the stack. The API sets it while it plans.
         self.adoption = AdoptionScope()
 
     def site(self, tags: Mapping[str, str] | None = None) -> Site:
@@ -79,7 +91,7 @@ class StackCalls:
             raise unavailable("Auto-admin does not answer.")
 
     async def run(self, step: Step, resource: StackResource, before: Callable[[], Awaitable[None]]) -> None:
-        """Make the step's requests. `before` precedes each."""
+        """Make the step's requests, and await `before` ahead of each. Deleting what is already gone is no error."""
 
         async def attempt() -> None:
             for name, request in list(step(self.site())):
@@ -96,11 +108,13 @@ class StackCalls:
         """Check that the caller may make the requests that the step needs now."""
         with suppress_api_errors("ResourceInUseException"):  # a step that waits names no requests yet
             for name, request in step(self.site()):
+                # Without a replica, this only validates and authorizes the request in this region.
                 self.context.check_in_replica(name, deepcopy(request), self.context.caller, None)
 
     async def with_retries(self, attempt: Callable[[], Awaitable[_T]]) -> _T:
         """Repeat the attempt with the newest catalog while its failure may pass."""
         clock, backoff = self.context.clock, Backoff(PAUSE_MIN_S, PAUSE_MAX_S)
+        # An outage is timed from the last real answer, and the wait for a busy resource from the beginning.
         began = answered = clock.boottime()
         while True:
             try:
@@ -118,19 +132,23 @@ class StackCalls:
             await asyncio.sleep(backoff.next())
 
     async def invoke(self, name: str, request: dict[str, Any], fixed_id: str = "") -> Any:
-        """One operation's result."""
+        """Run one operation as the stack's caller, and return its decoded response."""
         context = self.context
         answer = await context.invoke(name, deepcopy(request), context.caller, fixed_id, context.is_rollback)
         return orjson.loads(answer or b"{}")
 
     async def has_items(self, loss: TableLoss) -> bool | None:
-        """None if only another region could tell."""
+        """Return whether a planned deletion would lose items, or None if only another region could tell.
+
+        The loss `is_whole` if the local table goes too, not only other replicas. It `is_shared` if other regions may
+        hold items that have not arrived here.
+        """
         if loss.is_whole and await self._has_local_items(loss.name):
             return True
         return None if loss.is_shared else False
 
     async def _has_local_items(self, name: str) -> bool:
-        """By a consistent Scan, since ItemCount lags."""
+        """Return whether the table has an item. This needs a consistent Scan, since ItemCount lags."""
         request: dict[str, Any] = {"TableName": name, "Select": "COUNT", "Limit": 1, "ConsistentRead": True}
         while True:
             try:

@@ -4,6 +4,11 @@ The CloudFormation API starts a `StackDeployment` with a plan from `planning`, a
 `StackOperation`, which holds the stack's lease and saves its records. Each type of resource has a *provider*, which
 names the requests that bring a resource to its definition. They come in *stages* (`Stage`): all resources pass one
 stage before any enters the next, and what cannot be undone comes last.
+
+A resource's record has its wanted `definition`, and in `earlier` those that may still be partly in effect. A *decision*
+pairs that record with the `old` one, and says whether the resource must be created (`is_new`). To *adopt* is to make an
+existing resource part of the stack, perhaps from another stack's nested stack (`adoption.nested`). A *mapping* sends a
+stream to a function; *rewinding* replaces it by one that reads from the start. A *site* is a snapshot of the cluster.
 """
 
 from __future__ import annotations
@@ -99,6 +104,7 @@ class StackDeployment:
         for each in kept.values():
             each.is_adopting = False
         stack.outputs = await run_in_thread(partial(outputs_of, template, values_of(kept, self._calls.site())))
+        # Put the template's resources last, in its order, which is that of their dependencies.
         stack.resources = {name: each for name, each in stack.resources.items() if name not in kept} | kept
         stack.skipped, stack.imports = self._order.plan.skipped, template.imports
         if self._verb == "UPDATE":
@@ -116,6 +122,7 @@ class StackDeployment:
             raise StepFailedError(refused)
         for logical_id in self._order.template.resources:
             await self._start_resource(logical_id)
+        # `_start_resource` has run the first stage.
         for stage in list(Stage)[1:]:
             if stage is IRREVERSIBLE:
                 await self._check_last_stages()
@@ -236,9 +243,11 @@ class StackDeployment:
             return any(awaits_stream(each, site) for each in tables)
         had_stream = "StreamSpecification" in self._before.get(resource.logical_id, ())
         adds_replicas = had_stream and "Replicas" in wanted and awaits_stream(resource, site)
+        # Until a stream exists, references to it have a placeholder as their label, anywhere in the definition.
         return adds_replicas or f"/stream/{FUTURE_LABEL}" in repr(wanted)
 
     async def _run_stage(self, resource: StackResource, stage: Stage, *, is_undoing: bool = False) -> None:
+        """Run one stage for a resource and its replicas, and note the irreversible changes that it has made."""
         if resource.type == REPLICA and not is_undoing and resource in self._waiting:
             return
         if stage is Stage.MAPPINGS and rewound_mapping(self._stack, resource, self._calls.site()):
@@ -363,6 +372,7 @@ class StackDeployment:
         from_start = declared | self._rewound[old.fixed_id] | {"StartingPosition": "TRIM_HORIZON"}
         old.definition = from_start
         await self._converge(old)
+        # Now restore the StartingPosition that the mapping shows, which does not move its real position.
         old.earlier = [from_start]
         old.definition = from_start | {"StartingPosition": declared["StartingPosition"]}
         await self._converge(old)
@@ -429,4 +439,5 @@ def _unusable_destination(arn: str, reason: str) -> PropertyError:
 
 
 def _verb(resource: StackResource) -> str:
+    """Return the first word of the resource's status, such as CREATE or UPDATE."""
     return resource.status.partition("_")[0]

@@ -2,6 +2,11 @@
 
 Nobody resumes an interrupted operation, because only its caller has the permissions. It counts as failed once its lease
 has lapsed, and the next operation plans from what was recorded.
+
+The *lease* is the right to change the stack. Each save of the stack's row, by compare-and-set, renews it. The API calls
+`begin` with the work to do: a deployment (`deployment.py`) or `delete_stack`. A resource's *provider* names the
+*steps*, groups of API requests, that change or delete it. A resource `is_adopting` while a deployment that has not
+succeeded yet makes it part of the stack; it existed before, and is never deleted.
 """
 
 from __future__ import annotations
@@ -58,7 +63,7 @@ class _TakenOverError(Exception):
 
 
 class StackOperation:
-    """It deletes no items that the `guard` covers."""
+    """A running creation, update or deletion of a stack. `guard` names the tables whose items it must not delete."""
 
     def __init__(self, stack: Stack, store: StackStore, calls: StackCalls, guard: ItemGuard) -> None:
         self.stack, self.calls, self._store, self._guard = stack, calls, store, guard
@@ -76,6 +81,7 @@ class StackOperation:
             return False
         began = self._clock.boottime()
         await asyncio.wait([background.essential(self._run(work))], timeout=STACK_HOLD_S)
+        # This wait is deliberate, so it must not count towards the log of slow requests.
         self.calls.context.held_s = self._clock.boottime() - began
         return True
 
@@ -90,7 +96,10 @@ class StackOperation:
                 raise _TakenOverError
 
     async def attempt(self, resource: StackResource, verb: str, work: Awaitable[object]) -> None:
-        """Raises StepFailedError, or ApiError if the outcome is unknown."""
+        """Await `work`. If it fails, report the resource as `<verb>_FAILED` and raise StepFailedError.
+
+        A server error leaves the outcome unknown, and is raised unchanged.
+        """
         try:
             await work
         except (ApiError, PropertyError, TemplateError) as error:
@@ -100,7 +109,7 @@ class StackOperation:
             raise StepFailedError(resource) from error
 
     async def run_steps(self, resource: StackResource, steps: Iterable[Step]) -> None:
-        """Everything is recorded before each request."""
+        """Make the steps' requests. The stack is saved before each, so an interruption leaves nothing unrecorded."""
         for step in steps:
             await self.calls.run(step, resource, self.save)
 
@@ -134,12 +143,17 @@ class StackOperation:
         return OtherReplicas(resource, self.calls, self.save)
 
     async def check_deletable(self, resource: StackResource, *, is_own_work: bool = False) -> None:
-        """Raises PropertyError. What `is_own_work` of this operation is held only by items in this region."""
+        """Raise PropertyError if deletion protection, or items that the caller wants kept, forbid the deletion.
+
+        `is_own_work` means that a rollback deletes what this operation has created. Only items in this region stop
+        that.
+        """
         site = self.calls.site()
         if (table := own_table(resource, site)) is not None and table.deletion_protection and not is_own_work:
             raise PropertyError(PROTECTED)
         for loss in self._guard.covered(losses_by_deletion(resource, site)):
             has_items = await self.calls.with_retries(partial(self.calls.has_items, loss))
+            # None means that only another region could tell.
             if has_items or (has_items is None and not is_own_work):
                 raise ItemsKeptError(loss, has_items)
         if not is_own_work and (regions := await self.replicas(resource).protected()):
@@ -163,6 +177,8 @@ class StackOperation:
             if resource.type not in TABLE_TYPES:
                 await self.run_steps(resource, steps)
                 return
+            # The table first loses its replicas and auto scaling. Record that state among the definitions that may be
+            # in effect, in case the last step, which deletes the table itself, fails.
             if (rest := without_replicas_and_scaling(resource.definition)) not in (
                 resource.definition,
                 *resource.earlier,
@@ -182,7 +198,10 @@ class StackOperation:
         self.stack.forget(resource)
 
     async def clean_up(self, template: StackTemplate) -> str:
-        """Delete what an update has replaced or removed. As on AWS, a failure leaves the resource outside the stack."""
+        """Delete what an update has replaced or removed. As on AWS, a failure leaves the resource outside the stack.
+
+        Return the text for the stack's status reason. A table that was spared for its items stays in the stack.
+        """
         left, draining, kept = [], [], [self.stack.resources[name] for name in template.resources]
         for resource, retains in obsolete(self.stack, template):
             if any(is_same(resource, each) for each in kept):
@@ -215,7 +234,10 @@ class StackOperation:
             return True
 
     async def delete_stack(self, retained: Collection[str] = (), *, is_forced: bool = False) -> None:
-        """Delete nothing unless every table may go. `is_forced` retains the resources that cannot."""
+        """Delete the stack's resources, except the `retained` ones, and report the result.
+
+        Nothing is deleted unless every table may go. With `is_forced`, those that cannot go are retained instead.
+        """
         doomed = [(each, retains or each.logical_id in retained) for each, retains in obsolete(self.stack)]
         failed = []
         await self.calls.with_retries(self.calls.confirm)
@@ -240,6 +262,7 @@ class StackOperation:
         self.report("DELETE_COMPLETE")
 
     async def _run(self, work: Callable[[], Awaitable[None]]) -> None:
+        """Run the work while renewing the lease, and store its result or its interruption."""
         renewing = start(self._renew)
         try:
             await work()
@@ -268,7 +291,10 @@ class StackOperation:
                 await self.save()
 
     async def _give_up(self, reason: str) -> None:
-        """Work that has ended keeps its result. If that cannot be stored either, the lease lapses."""
+        """Try briefly to record that the operation was interrupted.
+
+        Work that has ended keeps its result. If that cannot be stored either, the lease lapses.
+        """
         if self.stack.is_busy or self.stack.status == "DELETE_COMPLETE":
             self.stack.interrupt(self._clock.wall(), reason)
         with suppress(ApiError, TimeoutError):

@@ -1,4 +1,9 @@
-"""The settings that each replica of a GlobalTable has for itself, in the regions other than the stack's."""
+"""Applies a stack's per-replica settings, such as tags, to a global table's replicas in other regions.
+
+A deployment calls `OtherReplicas.apply` in each of its *stages*, after it has changed the local table. A resource's
+`definition` is the wanted state, with each region's settings under "Replicas". `earlier` has the definitions that may
+still be partly in effect. `touches` says whether a part of the definition is new or has changed.
+"""
 
 from __future__ import annotations
 
@@ -21,6 +26,7 @@ from trizone.router.stacks.calls import StackCalls
 
 _INSIGHTS: Final = "ContributorInsightsSpecification"
 _RECOVERY: Final = "PointInTimeRecoverySpecification"
+# The properties that each replica has for itself, besides its TableClass.
 _OWN: Final = ("DeletionProtectionEnabled", _RECOVERY, "ResourcePolicy", "StreamSpecification", "Tags", _INSIGHTS)
 _STEPS: Final[dict[Stage, tuple[Callable[[requests.TableState], requests.Requests], ...]]] = {
     Stage.REPLICA_SETTINGS: (
@@ -33,7 +39,10 @@ _STEPS: Final[dict[Stage, tuple[Callable[[requests.TableState], requests.Request
 
 
 class OtherReplicas:
-    """Those of a table or Custom::DynamoDBReplica. `before` precedes each change. All methods raise ApiError."""
+    """The remote replicas of one table or Custom::DynamoDBReplica resource. All methods raise ApiError.
+
+    The callback `before` is awaited ahead of each change, to save the stack.
+    """
 
     def __init__(self, resource: StackResource, calls: StackCalls, before: Callable[[], Awaitable[None]]) -> None:
         self._resource, self._calls, self._before = resource, calls, before
@@ -42,12 +51,14 @@ class OtherReplicas:
         self._observed: set[str] = set()
 
     async def apply(self, stage: Stage, before: Definition | None = None) -> None:
-        """Take each through a stage. Asking a region takes a second, so one without changes is not asked.
+        """Run a stage for each replica. Asking a region takes a second, so one without changes is not asked.
 
-        `before` is the table's definition for a rollback. It gets the settings that each replica had.
+        `before` is the definition to which a rollback returns. It is updated in place with each replica's real
+        settings.
         """
         resource = self._resource
         for region in self._present(resource.definition.get("Replicas", ()) if stage in _STEPS else ()):
+            # Treat the replica as a resource of its own. It counts as new if an earlier definition lacks it.
             earlier = [each.get("Replicas", {}).get(region, {}) for each in resource.earlier]
             wanted, is_created = resource.definition["Replicas"][region], resource.is_created and all(earlier)
             replica = replace(resource, definition=wanted, earlier=earlier, is_created=is_created)
@@ -63,7 +74,7 @@ class OtherReplicas:
             await self._calls.with_retries(partial(check_unprotected, self._name, regions, self._context))
 
     async def unprotect(self, kept: Iterable[str] = ()) -> None:
-        """Let a rollback delete the replicas that its own operation has made."""
+        """Turn off the deletion protection of the replicas outside `kept`, so that a rollback can delete them."""
         wanted = self._resource.definition.get("Replicas", {})
         bare = replace(self._resource, definition={}, is_created=False)
         for region in self._present(sorted(wanted.keys() - set(kept))):
@@ -83,6 +94,7 @@ class OtherReplicas:
         return found
 
     def _present(self, regions: Iterable[str]) -> list[str]:
+        """Return those of the regions in which the table has a replica now."""
         table = self._calls.site().table(self._name, self._resource.fixed_id)
         return [region for region in regions if table is not None and is_replica(table, region)]
 
@@ -93,6 +105,10 @@ class OtherReplicas:
         steps: Iterable[Callable[[requests.TableState], requests.Requests]],
         seen: dict[str, Definition] | None = None,
     ) -> None:
+        """Read the replica's settings from its region, and make the requests that `steps` derive from them.
+
+        The settings as first read are stored in `seen[region]`, for a rollback.
+        """
         arn = table_arn(region, self._context.account_id, self._name)
         live = await describe_replica(self._name, region, self._context)
         if seen is not None and region in seen and region not in self._observed:
@@ -108,7 +124,10 @@ class OtherReplicas:
 
 
 def _needs(replica: StackResource, stage: Stage) -> bool:
-    """Return whether the stage may have a request for the replica. The first also looks at what later ones change."""
+    """Return whether the stage may have a request for the replica.
+
+    REPLICA_SETTINGS also runs for what only later stages change, because it records the state for a rollback.
+    """
     if stage is Stage.TABLE_CLASS:
         return replica.touches(lambda each: each.get("TableClass"))
     if stage is Stage.RECOVERY:

@@ -28,6 +28,7 @@ GET_RECORDS_BYTES_MAX: Final = 1 << 20
 
 _SEQUENCE = re.compile(r"1(\d{20})(\d{5})")
 _NUMBER_MAX = 99_999
+# An iterator's version, table id, partition id, log position, record number, and time of issue.
 _TOKEN = struct.Struct(">BQQQIQ")
 _SHARD = struct.Struct(">Q")
 """Follows the token in version 2. Version 1 is of a partition's first shard."""
@@ -42,7 +43,11 @@ class RecordPosition(NamedTuple):
 
 
 class ShardIterator(NamedTuple):
-    """The decoded content of a shard iterator."""
+    """The decoded content of a shard iterator.
+
+    `table` and `partition` are ids, and `label` names the stream. `shard` is the time in milliseconds at which the
+    shard opened, or 0 for the partition's first.
+    """
 
     table: int
     label: str
@@ -134,7 +139,9 @@ def decode_iterator(text: str) -> tuple[str, ShardIterator]:
         raise invalid_iterator()
     _, table, partition, position, number, issued_ms = _TOKEN.unpack_from(data)
     shard = int.from_bytes(data[_TOKEN.size : -_DIGEST_BYTES], "big")
+    # The ARN's fifth group is the stream's label.
     iterator = ShardIterator(table, parts[5], partition, RecordPosition(position, number), issued_ms, shard)
+    # Encoding it again checks the version and the digest.
     if encode_iterator(iterator, arn) != text:
         raise invalid_iterator()
     return arn, iterator

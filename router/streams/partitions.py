@@ -2,6 +2,9 @@
 
 The catalog records a split after it has happened. Readers must not see a closed shard without its children, or be
 refused a shard that another router has listed, so the partitions themselves are asked.
+
+A partition that has split is *sealed*: it takes no more writes, but keeps its stream records. It refuses a read that
+has `expect_active`. From that refusal the executor learns its children, and the call ends with `PartitionSplitError`.
 """
 
 from __future__ import annotations
@@ -38,6 +41,7 @@ async def read_partitions(
         try:
             return [(each, _stream_reply(result)) for (each, _), result in zip(reads, results, strict=True)]
         except PartitionSplitError:
+            # Try again only if the refusal has revealed new partitions.
             if _known_partitions(table, context) == partitions:
                 raise
 
@@ -70,7 +74,11 @@ async def _learn_splits(table: Table, stream: TableStream, context: RequestConte
 
 
 def lacks_stream(partition: Partition, stream: TableStream, reply: storage_pb2.StreamReply) -> bool:
-    """Whether a parent or child has no shard of the stream: it has expired, or their lifetimes do not overlap."""
+    """Return whether the partition has no shard of the stream: it has expired, or their lifetimes do not overlap.
+
+    That is so if the partition does not know the stream (`reply.known`), with one exception: a disabled stream in a
+    partition without parent or children is shown as one closed, empty shard.
+    """
     return not reply.known and bool(partition.parent or partition.children or not stream.disabled)
 
 

@@ -35,6 +35,7 @@ def parse_shard_id(text: str, stream: TableStream, partitions: Iterable[Partitio
     parts = _SHARD.fullmatch(text)
     if parts is None or int(parts[1]) >= _TIME_MAX:
         return None
+    # Rather than invert both formats, build the id of each possible shard and compare.
     candidates = ((partition, shard) for partition in partitions for shard in (FIRST, int(parts[1])))
     return next((each for each in candidates if shard_id(stream, each[0].id, each[1]) == text), None)
 
@@ -43,4 +44,5 @@ def first_after(text: str, stream: TableStream, partition: int) -> int:
     """The lowest shard of the partition whose id would sort after `text`, which may be any text."""
     if shard_id(stream, partition, FIRST) > text:
         return FIRST
+    # Ids rise with the shard's time, so this is a binary search over all times.
     return bisect_right(range(_TIME_MAX), text, lo=1, key=lambda shard: shard_id(stream, partition, shard))

@@ -1,4 +1,10 @@
-"""Lists and reads a stream's shards, for the Streams API and for triggers."""
+"""Lists and reads a stream's shards, for the Streams API and for triggers.
+
+A shard is a stretch of one partition's log. Nodes name it by the time at which it opened, or by `FIRST`. It closes when
+the partition splits, when the stream is disabled, or when it *rolls over* to a new shard. Old records are *trimmed*.
+Position 0, the *horizon*, asks for the oldest record that is left. A node's reply is not `known` if the stream never
+was in the partition, or if all of it is trimmed.
+"""
 
 from __future__ import annotations
 
@@ -18,7 +24,9 @@ from trizone.router.streams.shard_ids import FIRST, first_after, shard_id
 
 
 class ListedShard(NamedTuple):
-    """Its records lie above the log position `first`, and below `end` unless that is 0. None is above `applied`.
+    """One shard of a listing. `parent` is the id of the shard before it, or "".
+
+    Its records lie above the log position `first`, and below `end` unless that is 0. None is above `applied`.
 
     `last` is the place of a closed shard's last record, or its start if it had none. If that was not asked for, or is
     not known, it is above all records.
@@ -33,8 +41,11 @@ class ListedShard(NamedTuple):
 
 
 class ShardPage(NamedTuple):
-    """`next` is None at the end of a closed shard. `at_head`: no record follows yet. `trimmed`: the wanted position has
-    expired, so the records are the oldest ones left. `lacks_start`: the same for a read from the horizon."""
+    """The records of one read, and the position at which to continue.
+
+    `next` is None at the end of a closed shard. `at_head`: no record follows yet. `trimmed`: the wanted position has
+    expired, so the records are the oldest ones left. `lacks_start`: the same for a read from the horizon.
+    """
 
     records: Sequence[storage_pb2.StreamRecord]
     next: RecordPosition | None
@@ -67,6 +78,7 @@ async def list_shards(
     def read(partition: Partition) -> storage_pb2.ReadStream | None:
         if not parent:
             start = first_after(after, stream, partition.id)
+        # `found` is the parent's partition and shard. Its children are in that partition, or in those split from it.
         elif found is not None and found[0].id in (partition.id, partition.parent):
             start = found[1]
         else:
@@ -120,6 +132,7 @@ async def read_shard(
     reply = answer.stream
     if reply.no_shard or not (reply.known or stream.disabled):
         return EXPIRED
+    # `reply.end` is 0 while the shard is open.
     goes_on = reply.known and not 0 < reply.end <= reply.next_position
     following = RecordPosition(reply.next_position, reply.next_number) if goes_on else None
     trimmed, lacks_start = 0 < place.position <= reply.trimmed, not place.position and reply.first < reply.trimmed
@@ -127,6 +140,7 @@ async def read_shard(
 
 
 def _listed(reply: storage_pb2.StreamReply) -> Sequence[storage_pb2.StreamShard]:
+    """Return the shards in a partition's reply. A node lists none while there is only the first."""
     if reply.rolled_over or reply.shards:
         return reply.shards
     if reply.known:
@@ -136,6 +150,7 @@ def _listed(reply: storage_pb2.StreamReply) -> Sequence[storage_pb2.StreamShard]
 
 
 def _last(shard: storage_pb2.StreamShard) -> RecordPosition:
+    """Return the value for `ListedShard.last`."""
     if not shard.HasField("last_position"):
         return RecordPosition(shard.end)
     if shard.last_position == shard.first:
@@ -144,7 +159,11 @@ def _last(shard: storage_pb2.StreamShard) -> RecordPosition:
 
 
 def _parent_id(shard: storage_pb2.StreamShard, stream: TableStream, partition: Partition, first: int) -> str:
-    """`first`: where the stream begins in the partition. The parent of the shard that opens there was split."""
+    """Return the id of the shard's parent, or "" if it has none.
+
+    `first` is where the stream begins in this partition. A shard that opens there continues one of the parent
+    partition.
+    """
     if shard.shard == FIRST:
         return ""
     return shard_id(stream, partition.parent if shard.first == first else partition.id, shard.parent)

@@ -1,7 +1,10 @@
-"""The setting for point-in-time recovery, and its window. A cluster without an archive accepts the setting too.
+"""Changes and describes a table's point-in-time recovery. `Table.recovery_days` is 0 while that is disabled.
 
-Terraform and OpenTofu taint a table whose setting is refused, and delete it at the next apply. Rules and texts:
-DDB-TABLE-083 to 085 and 111.
+The *window* is the period for which the *archive*, the object store for backups, can restore the table; `window.shown`
+has its ends in Unix milliseconds. A cluster without an archive accepts the setting too, because Terraform and OpenTofu
+taint a table whose setting is refused, and delete it at the next apply.
+
+Rules and texts: DDB-TABLE-083 to 085 and 111 (see docs/developing/fidelity.md).
 """
 
 from __future__ import annotations
@@ -48,12 +51,15 @@ async def recovery_window(table: Table, context: RequestContext) -> RecoveryWind
 
 
 def earliest_shown(window: RecoveryWindow) -> int:
-    """EarliestRestorableDateTime is a whole second, as on DynamoDB: some SDKs send no fractions."""
+    """Return the EarliestRestorableDateTime. It is a whole second, as on DynamoDB: some SDKs send no fractions."""
     return window.shown.first // 1000
 
 
 async def describe_backups(table: Table, context: RequestContext) -> dict[str, Any]:
-    """The response of both operations. It has no times while nothing can be restored, as without auto-admin."""
+    """Return the response of DescribeContinuousBackups and UpdateContinuousBackups.
+
+    It has no times while nothing can be restored, for example while auto-admin, which keeps the archive, is down.
+    """
     recovery: dict[str, Any] = {"PointInTimeRecoveryStatus": "DISABLED"}
     if table.recovery_days:
         recovery = {"PointInTimeRecoveryStatus": "ENABLED", "RecoveryPeriodInDays": table.recovery_days}

@@ -41,7 +41,7 @@ async def find_global_table(name: str, context: RequestContext, *, for_settings:
 
 
 def is_shown(table: Table) -> bool:
-    """Whether the table is visible to these operations."""
+    """Return whether this is a global table of this version whose local region, `table.region`, is still a member."""
     return table.global_version == VERSION and is_replica(table, table.region)
 
 
@@ -54,7 +54,10 @@ def check_empty_with_stream(table: Table, items: int) -> None:
 
 
 def made_global_table(table: Table, group: Collection[str], region: str, regions: Collection[str], now: float) -> Table:
-    """The table as a global table with replicas in all regions of `group`. Raises ApiError."""
+    """The table as a global table with replicas in all regions of `group`. Raises ApiError.
+
+    `region` is the local one, and `regions` are all in which this cluster may have replicas.
+    """
     if other_replicas_of(table) and table.global_version != VERSION:
         raise validation(
             f"{INVALID}DynamoDB global tables version {VERSION} is not supported. We recommend using DynamoDB global "

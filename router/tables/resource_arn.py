@@ -1,6 +1,7 @@
-"""The table or stream in the ResourceArn of tags and of resource policies. The two have different error texts.
+"""Finds the table that a ResourceArn names, itself or by one of its streams, for tags and resource policies.
 
-Texts: DDB-TABLE-071, 212 and 442.
+There are two functions because DynamoDB gives different errors for the two: DDB-TABLE-071, 212 and 442 (see
+docs/developing/fidelity.md).
 """
 
 from __future__ import annotations

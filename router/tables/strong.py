@@ -3,6 +3,10 @@
 The router only changes the definition (`dynamo.journals`), and replicators do the rest. Texts and their order follow
 DynamoDB in October 2026 (DDB-TABLE-202 and 257 to 261 in the findings of AWS's controller for Kubernetes). Those about
 items, transactions and versions are our own. All checks raise ApiError.
+
+Such a table has a *journal*, the log by which its three regions order their writes; `table.journal` is None for other
+tables. One region may be a *witness*, which keeps the log but no items. `journal.regions` begins with the region that
+*founded* it. *Dissolving* removes both other regions at once. `table.region` is the local region of a global table.
 """
 
 from __future__ import annotations
@@ -89,6 +93,10 @@ def with_regions(table: Table, body: Mapping[str, Any], context: RequestContext)
 
 
 def _check_no_replicas(table: Table, *, is_strict: bool) -> None:
+    """Refuse a consistency mode for a table that is already global.
+
+    With `is_strict`, also refuse it while former replicas or witnesses are still being removed.
+    """
     present = [each for each in replicas.other_replicas_of(table) if replicas.is_replica(table, each.region)]
     if present or table.journal is not None or table.global_version == "2017.11.29":
         raise validation(f"{MODE} parameter is unsupported on existing global table")
@@ -97,6 +105,7 @@ def _check_no_replicas(table: Table, *, is_strict: bool) -> None:
 
 
 def _founded(table: Table, body: Mapping[str, Any], context: RequestContext) -> Table:
+    """Check that the table may become strongly consistent, and return it with its replicas and a new journal."""
     witnesses, regions = regions_in(body, WITNESSES, "Create"), context.catalog.regions
     if unknown := [each for each in regions_in(body, "ReplicaUpdates", "Create") + witnesses if each not in regions]:
         raise validation(f"Unsupported Region(s) specified for {SUCH_TABLES}: [{', '.join(unknown)}].")
@@ -122,11 +131,15 @@ def _founded(table: Table, body: Mapping[str, Any], context: RequestContext) -> 
         needs_stream=False,
         account_id=context.account_id,
     )
+    # The journal gets a random id other than 0, and the one witness or "".
     return with_journal(table, 1 + context.random.below(2**63 - 1), "".join(witnesses))
 
 
 def _dissolved(table: Table, journal: Journal, removed: list[str], witnesses: list[str], now: float) -> Table:
-    """The rule that protects a new replica's source for a day does not apply: no replica needs filling."""
+    """Check that the request removes both other regions, and return the table with its journal ending.
+
+    The rule that protects a new replica's source for a day does not apply: no replica needs filling.
+    """
     wanted = set(journal.regions) - {table.region, journal.witness}
     if unknown := [each for each in removed if each not in wanted]:
         raise replicas.replica_not_found(table, unknown[0])
@@ -135,9 +148,11 @@ def _dissolved(table: Table, journal: Journal, removed: list[str], witnesses: li
     if set(removed) != wanted:
         raise validation(ONLY_ONE)
     if journal.state in ("STARTING", "ACTIVE"):
+        # The table's encryption key cannot be used.
         if table.key_refusal:  # it could not apply the journal up to its end, and the other regions would stop
             raise validation(table.key_refusal.message)
         return in_state(table, "ENDING")
+    # The founder may drop a journal that has not started yet.
     if journal.state == "CREATING" and journal.regions[0] == table.region:
         return without_journal(table, "DELETING", int(now * 1000))
     raise _in_use(table)

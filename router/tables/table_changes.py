@@ -1,4 +1,8 @@
-"""Changes a table's catalog record by compare-and-set, retrying on conflict."""
+"""Changes a table's catalog record by compare-and-set, retrying on conflict.
+
+Auto-admin, the cluster's control process, owns the catalog. During a rolling upgrade, a *feature* stays disabled until
+every process supports it.
+"""
 
 from __future__ import annotations
 
@@ -29,6 +33,7 @@ async def change_table(
     """
     for _ in range(ATTEMPTS_MAX):
         table = await find()
+        # The table must be ACTIVE or UPDATING. The latter means that a new index has no leaders yet.
         check_idle(table, "UPDATING")
         record = context.catalog.topology.tables[table.id]
         changed = with_shard_format(change(record.table), record.table, context.catalog.topology)

@@ -1,4 +1,8 @@
-"""Table lookup by name or ARN for control-plane operations. A miss refreshes the catalog."""
+"""Table lookup by name or ARN for control-plane operations. A miss refreshes the catalog.
+
+The router's copy of the catalog may lag behind auto-admin, which owns it. `table.loading` names the kind of job, import
+or restore, that is still filling a new table. Clients see such a table as CREATING.
+"""
 
 from __future__ import annotations
 
@@ -54,12 +58,15 @@ async def find_table(name: str, context: RequestContext, *, restoring: bool = Fa
 
 
 async def find_unlocked_table(name: str, context: RequestContext) -> Table:
-    """Like `find_table`, for an operation that needs the table's key."""
+    """Return the table as `find_table` does, but raise ApiError if its encryption key cannot be used."""
     return context.catalog.check_key(await find_table(name, context))
 
 
 def show_key_state(description: dict[str, Any], table: Table, context: RequestContext) -> None:
-    """Amend the description of a table whose key has been refused for long enough. SSEDescription stays ENABLED."""
+    """Mark the description as inaccessible if the table's encryption key has been unusable for long enough.
+
+    The status in SSEDescription stays ENABLED.
+    """
     refusal = context.catalog.key_refusal(table)
     delay = context.settings.inaccessible_status_delay
     if refusal is None or (delay and is_recent(refusal.since, context.clock.wall(), delay)):
@@ -76,6 +83,7 @@ async def look_up(name: str, context: RequestContext) -> Table | None:
     if table is None or table.loading:
         await context.catalog.refresh()
         table = context.catalog.topology.table_named(name)
+    # A stack's request names the TableId that it means. Another table of the same name counts as missing.
     if table is not None and context.fixed_id not in ("", table.table_id):
         return None
     return replace(table, status="CREATING") if table is not None and table.loading else table

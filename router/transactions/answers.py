@@ -1,6 +1,9 @@
 """Consumed capacity and item collection metrics in transaction responses.
 
 Transactions double the table's units, but not those of indexes (dynoxide's captures of 2026).
+
+The functions return JSON members with a leading comma, which `body_of` joins, or b"". `members` are the transaction's
+actions, and `detail` is its ReturnConsumedCapacity. It is `Replayed` if its client token had been committed before.
 """
 
 from __future__ import annotations
@@ -49,6 +52,7 @@ def _member(members: Sequence[Placed], units: Mapping[int, Cost], kind: Kind, de
 
 
 def _shown(table: Table, cost: Cost, kind: Kind, detail: str) -> dict[str, Any]:
+    """Return one table's ConsumedCapacity. A transaction repeats the units under the name `kind`."""
     capacity = consumed(table, cost, detail)
     capacity[kind] = capacity["CapacityUnits"]
     if "Table" in capacity:

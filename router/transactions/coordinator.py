@@ -12,6 +12,8 @@ If all items are in one partition, the coordinator claims the token in the ledge
 it runs two-phase commit. Every part sets intents on its items; if all succeed, the commit is written to the ledger. The
 parts are notified only once that row is durable. If the coordinator dies, other processes resolve its intents
 (`cluster.settlement`).
+
+In a ledger row, `attempt` is the id of the committed attempt, and empty if none is committed.
 """
 
 from __future__ import annotations
@@ -139,6 +141,7 @@ class Coordinator:
     async def _claim(self, table: Table) -> Replayed | None:
         """Claim the token. Return `Replayed` if this request was committed in two phases before. Raises ApiError."""
         transaction, payload = self._identity.transaction, self._identity.payload
+        # Fast path for a new token: a cheaper write, which fails if there is any row.
         if await self._write_once(table, ledger.first_claim(transaction, payload, self._now_ms())) is None:
             return None
         while self._superseded < ATTEMPTS_MAX:
@@ -250,6 +253,7 @@ class Coordinator:
         """
         identity = self._identity
         row = (identity.transaction, attempt, identity.payload, self._items, sizes, self._now_ms())
+        # Fast path for a new key: a cheaper write, which fails if there is any row.
         if await self._write_once(table, ledger.first_commit(*row)) is None:
             return None
         call = ledger_call(table, ledger.commit(*row), request_id=self._context.request_id)
@@ -325,6 +329,7 @@ class Coordinator:
     async def _make_key_unique(self) -> None:
         """Give a transaction without a token a key that no other call of the SDK has."""
         named = await with_unique_invocation(self._context)
+        # The context comes back unchanged if the call has no unique name; the key then stays.
         if named is not self._context:
             self._identity = msgspec.structs.replace(self._identity, transaction=bytes.fromhex(named.invocation_id))
         self._has_unique_key = True
@@ -332,6 +337,7 @@ class Coordinator:
     async def _ledger_if_available(self) -> Table | None:
         """Return the ledger, or None while none exists and no auto-admin can create it. One part needs none."""
         catalog = self._context.catalog
+        # Without a connection to auto-admin, use the ledger only if it is already known.
         if not catalog.watching:
             return catalog.topology.internal_table(ledger.PURPOSE)
         try:

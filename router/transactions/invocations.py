@@ -1,4 +1,9 @@
-"""Tells apart SDK calls with equal invocation ids and bodies, for requests that no single partition decides."""
+"""Gives each SDK call a unique id that its retries share, even if they reach other routers.
+
+An SDK sends one *invocation id* with all attempts of a call, but separate calls can have the same id and body. For a
+single write, its partition tells them apart. Transactions, transfers and stacks have no such partition, and use a row
+in the *ledger*, the internal table that also records the commits of transactions.
+"""
 
 from __future__ import annotations
 
@@ -16,14 +21,18 @@ async def with_unique_invocation(context: RequestContext) -> RequestContext:
     SDK's id, which its first attempt may have used on an older router. Unnumbered requests keep it too. A name is 16
     bytes in hexadecimal.
     """
+    # Only a first attempt has a nonzero `tag`. A request that is neither that nor a retry is unnumbered.
     if not (context.tag or context.is_retry):
         return context
     table, now_ms = await find_ledger(context), int(context.clock.wall() * 1000)
+    # The row's key derives from the SDK's id and the body, so all attempts find the same row.
     key = b"".join(context.operation_id(index).to_bytes(8, "big") for index in range(2))
     name = blake2b(context.request_id.encode(), digest_size=16).digest()
     update = ledger.first_attempt(key, name, now_ms) if context.tag else ledger.later_attempt(key, now_ms)
-    once = int.from_bytes(name[:8], "big") or 1  # also when the request is planned again
+    # By this operation id, never 0, the ledger applies the update only once, even if the request is replanned.
+    once = int.from_bytes(name[:8], "big") or 1
     reply = await context.executor.call(ledger.ledger_call(table, update, once, context.request_id))
+    # The row that failed the update's condition, or else the written one. Its `payload` is the call's name.
     row = ledger.conflicting_row(reply) or ledger.row_of(reply.write.attributes)
     return context.with_invocation_id(row.payload.hex()) if row and row.payload else context
 

@@ -1,6 +1,8 @@
-"""Tells transaction recovery that a coordinator lives while its prepares take long.
+"""Signals that a transaction's coordinator is still alive while the first phase of its commit takes long.
 
-Recovery refuses an attempt whose marks are 2 s old. Under load that would cancel work that is nearly done.
+In that phase partitions *mark*, that is lock, the transaction's items. Transaction recovery takes marks that are 2 s
+old for those of a dead coordinator, and aborts the attempt. Under load that would cancel work that is nearly done. So
+the coordinator keeps updating the transaction's row in the *ledger*, the internal table of commits.
 """
 
 from __future__ import annotations
@@ -26,6 +28,7 @@ class KeepAlive:
     __slots__ = ("_work",)
 
     def __init__(self, context: RequestContext, table: Table, transaction: bytes, attempt: bytes) -> None:
+        # First a timer, and once that has fired, the task that writes. `stop` cancels either.
         self._work: asyncio.TimerHandle | asyncio.Task[Exception | None] = asyncio.get_running_loop().call_later(
             PAUSE_SECONDS, self._begin, context, table, transaction, attempt
         )

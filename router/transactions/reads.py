@@ -2,6 +2,8 @@
 
 If no item was marked in either round and none changed, the values form a consistent snapshot of the moment between the
 rounds. Within one partition, a single round is enough.
+
+An item is *marked* while a write transaction has locked it. A *part* is the reads that go to one partition.
 """
 
 from __future__ import annotations
@@ -31,6 +33,7 @@ async def read_together(context: RequestContext, reads: Sequence[Read]) -> list[
 async def _look(
     context: RequestContext, parts: Sequence[Part[Read]], *, versions_only: bool
 ) -> list[storage_pb2.Reply]:
+    """Read all parts once. With `versions_only`, the nodes return no items. Raises ApiError if any part fails."""
     replies = []
     results = await context.executor.call_all([_call(context, part, versions_only) for part in parts])
     if (throttled := throttled_reads(parts, results)) is not None:

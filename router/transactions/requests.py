@@ -145,11 +145,13 @@ def judge(parts: Sequence[Part[TransactionAction]], results: Sequence[storage_pb
 
 
 def _all_done(parts: Sequence[Part[TransactionAction]], results: Sequence[storage_pb2.Reply | ApiError]) -> Done | None:
+    """Return `Done` if every action of every part has succeeded, or else None."""
     sizes, replies = {}, []
     for part, result in zip(parts, results, strict=True):
         if isinstance(result, ApiError):
             return None
         reply = result.transact
+        # A node that ran several writes as a group, all successfully, sends their sizes in place of results.
         if old_sizes := reply.old_sizes[:]:  # from a group
             of_part = list(map(max, old_sizes, reply.new_sizes[:]))
         elif sum([each.HasField("write") for each in reply.results[:]]) == len(part.members):
@@ -163,6 +165,10 @@ def _all_done(parts: Sequence[Part[TransactionAction]], results: Sequence[storag
 
 
 def _error(parts: Sequence[Part[TransactionAction]], results: Sequence[storage_pb2.Reply | ApiError]) -> ApiError:
+    """Return the error of a transaction that has not succeeded.
+
+    Failed actions come first, and cancel it. Next is a stale plan, for which the gateway plans the request again.
+    """
     failures: dict[int, storage_pb2.Failure] = {}
     errors = []
     count = sum(len(part.members) for part in parts)
@@ -269,6 +275,7 @@ def judge_reads(
         for part, reply in zip(parts, replies, strict=False):
             for member, read in zip(part.members, reply.transact_get.reads, strict=True):
                 index = member.index
+                # A conflict: a write transaction has locked the item, or it has changed between the rounds.
                 if read.marked or versions.setdefault(index, read.version) != read.version:
                     conflicts.add(index)
                 items.setdefault(index, read.item)

@@ -1,4 +1,7 @@
-"""Exports, imports and bulk operations as the API describes them."""
+"""Exports, imports and bulk operations as the API describes them.
+
+Each is a background job in the catalog. The job's details, a `Transfer`, have the original request and the counts.
+"""
 
 from __future__ import annotations
 
@@ -13,6 +16,7 @@ from trizone.router.transfers.transfer import Transfer
 def describe_export(job: Job) -> dict[str, Any]:
     """The ExportDescription."""
     transfer, export = job.details(Transfer), export_of(job)
+    # Only an incremental export has a `since`.
     period = {"ExportFromTime": export.since, "ExportToTime": export.time, "ExportViewType": export.view}
     shown = {
         **transfer.request,
@@ -49,6 +53,7 @@ def describe_import(job: Job) -> dict[str, Any]:
 def describe_bulk_put(job: Job) -> dict[str, Any]:
     """The BulkOperationDescription."""
     transfer = job.details(Transfer)
+    # The description has the name only in nested members. `details` decodes a new copy, so `pop` changes no job.
     counts, table = transfer.counts, {"TableName": transfer.request.pop("TableName")}
     usage = {**table, "BulkPutBytes": counts.size, "Table": {"BulkPutBytes": counts.size}}
     if counts.vector_bytes:
@@ -99,6 +104,7 @@ def _status(job: Job) -> str:
 
 
 def _outcome(job: Job) -> dict[str, Any]:
+    """Return the job's times and its failure, if any. A failed job's note has the form "code: message"."""
     shown: dict[str, Any] = {"StartTime": job.started}
     if not job.running:
         shown["EndTime"] = max(job.started, round(job.ended, 3))

@@ -1,4 +1,8 @@
-"""Writes the bad rows of bulk puts and imports in the form of DynamoDB's CloudWatch log, within fixed limits."""
+"""Writes the bad rows of bulk puts and imports in the form of DynamoDB's CloudWatch log, within fixed limits.
+
+A bulk put's log goes to the bucket that its request names. An import's goes to the *archive*, the object store for
+backups. Several clusters may share that, so each log has an *owner*, which identifies the cluster.
+"""
 
 from __future__ import annotations
 
@@ -42,7 +46,10 @@ class ErrorLog:
         self._folder = f"{folder}/{transfer.id}/errors"
 
     async def add(self, before: TransferCounts, rows: list[BadRow]) -> None:
-        """Raises ObjectStoreError."""
+        """Log a batch's bad rows, up to the limits. `before` has the counts before that batch.
+
+        Raises ObjectStoreError.
+        """
         for row in rows[: max(0, LOGGED_ROWS_MAX - before.errors)]:
             _log.warning("%r, line %d, is not imported: %r", row.key, row.line, self._reason(row), extra=self._arn)
         if self._store is not None and (rows := rows[: max(0, self.ROWS_MAX - before.errors)]):
@@ -87,6 +94,7 @@ class ImportLog(ErrorLog):
 
     async def _write(self, store: ObjectStore, key: str, lines: bytes) -> None:
         try:
+            # Before the first write, delete old logs if the clock can be trusted, and mark this log's owner.
             if not self._pruned:
                 if may_delete_by_age(self._clock):
                     await prune_import_logs(store, self._owner, self._clock.wall())
@@ -100,8 +108,9 @@ class ImportLog(ErrorLog):
 
 
 async def prune_import_logs(archive: ObjectStore, owner: str, now: float) -> None:
-    """Delete the logs that have outlived their jobs. Clusters may share an archive: only those of `owner` go early."""
+    """Delete all logs older than `ENDED_JOBS_KEPT_S`, and those of `owner` beyond its newest `ENDED_JOBS_MAX`."""
     files = [match async for each in archive.list(f"{IMPORTS}/") if (match := _IMPORT_KEY.fullmatch(each.key))]
+    # A match's groups are the import's id (1), its start (2), and in an owner's marker that owner (3).
     surplus = set(sorted(file[1] for file in files if file[3] == owner)[:-ENDED_JOBS_MAX])
     for file in sorted(files, key=lambda file: file[0]):  # the owner's name goes last
         if file[1] in surplus or now - int(file[2]) / 1000 > ENDED_JOBS_KEPT_S:

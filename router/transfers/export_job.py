@@ -1,4 +1,8 @@
-"""The job behind ExportTableToPointInTime."""
+"""The job behind ExportTableToPointInTime.
+
+A router's job runner calls `run_export`, and again after an interruption. The job's checkpoint is the writer's
+`ExportState` as JSON, and its progress is reported in thousandths.
+"""
 
 from __future__ import annotations
 
@@ -34,6 +38,11 @@ async def run_export(run: JobRun) -> None:
 
 
 def _source(run: JobRun, transfer: Transfer) -> RecordSource:
+    """Return the reader of the export's records.
+
+    It scans the live table, unless the job names an `archived` period in the store for backups. From there it reads the
+    items, or the changes for an incremental export, which has a `since`.
+    """
     selection, export = storage_pb2.Query.FromString(transfer.selection), export_of(run.job)
     if transfer.archived is None:
         return partial(scan_table, run.context, run.job.table, selection)
@@ -59,5 +68,6 @@ def export_of(job: Job) -> Export:
         format=request["ExportFormat"],
         sse_algorithm=request["S3SseAlgorithm"],
         kms_key=request.get("S3SseKmsKeyId"),
+        # The manifest shows the export's type only if the request did.
         names_type="ExportType" in request,
     )

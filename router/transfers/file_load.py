@@ -4,6 +4,10 @@ An import sorts its rows in *rounds*, and loads each round as blocks. A bulk put
 
 Batches and operation ids depend only on the files. A worker that resumes at a checkpoint therefore repeats the same
 writes with the same ids, and partitions skip those that they remember.
+
+A round is as many rows as are sorted together; a *block* is a run of sorted rows that a partition stores at once. Only
+an import's table is `loading`, that is, new and still closed to clients. `JobSteps` divides the work into *steps* with
+rests between them, to leave the router time for clients; `begin` keeps a wait from counting as work.
 """
 
 from __future__ import annotations
@@ -69,6 +73,8 @@ class BadRow(NamedTuple):
 
 @dataclass
 class _Batch:
+    """Consecutive rows. `origins` has each write's object key, row index and line; `length` is the items' bytes."""
+
     table: Table
     writes: list[BulkWrite] = field(default_factory=list)
     origins: list[tuple[str, int, int]] = field(default_factory=list)
@@ -77,7 +83,7 @@ class _Batch:
     length: int = 0
 
     def add(self, key: str, index: int, row: FileRow, first_id: int) -> int:
-        """Returns the length of the item."""
+        """Add a row as a write or as a bad row. Return the length of its item, or 0 if it is bad."""
         self.rows += 1
         try:
             write = None if row.error else put_of(self.table, row.item)
@@ -102,7 +108,10 @@ class _Round(NamedTuple):
 
 
 def _with_vector_bytes(counts: TransferCounts, table: Table, written: Sequence[BulkWrite]) -> TransferCounts:
-    """Only a bulk put reports them, so an import does not work them out."""
+    """Add the sizes of the written items' entries in vector indexes to the counts.
+
+    Only a bulk put reports them, so an import does not work them out.
+    """
     if table.loading or not table.vector_indexes:
         return counts
     sizes, projections = Counter(counts.vector_bytes), [projection_of(table, each) for each in table.vector_indexes]
@@ -185,6 +194,7 @@ class FileLoad:
             counts = replace(await self._count(batch, {}, counts), read=read)
             if position.finished or sorter.is_full or context.clock.boottime() >= ends_at:
                 yield _Round(sorter, position, counts)
+                # The next round may take as long as all rounds so far.
                 sorter, ends_at = None, 2 * context.clock.boottime() - began
                 steps.begin()
 
@@ -233,6 +243,7 @@ class FileLoad:
         for info in (each for each in self.objects if each.key >= start.key):
             source = ObjectRows(self.store, info, steps)
             first_id = int.from_bytes(blake2b(msgspec.json.encode([arn, info]), digest_size=8).digest())
+            # An object that has changed since the checkpoint is read from its start.
             skip = start.rows if (info.key, info.etag) == (start.key, start.etag) else 0
             async for index, row in source.rows(self.options, skip):
                 step_bytes -= batch.add(info.key, index, row, first_id) or STEP_BYTES  # a bad row may be large

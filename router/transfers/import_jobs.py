@@ -1,4 +1,8 @@
-"""The jobs behind ImportTable and StartBulkPutItems."""
+"""The jobs behind ImportTable and StartBulkPutItems.
+
+A router's job runner calls `run_import` or `run_bulk_put`, and again after an interruption. An import's table is
+`loading`, and closed to clients, until `open_table`. The runner opens it after a failure too.
+"""
 
 from __future__ import annotations
 
@@ -46,6 +50,7 @@ async def _fill_new_table(run: JobRun, transfer: Transfer) -> None:
     bucket = run.context.storage.bucket(source["S3Bucket"])
     objects = await list_objects(bucket, source.get("S3KeyPrefix", ""))
     table = await create_table(run, transfer.definition)
+    # The rows are not finished, so only the clean-up after a failure can have opened the table.
     if not table.loading:
         raise JobFailedError(
             "InternalServerError", "The import failed, and its router stopped before it saved the cause"
@@ -60,6 +65,8 @@ async def _fill_new_table(run: JobRun, transfer: Transfer) -> None:
         keys=table.keys.attributes,
     )
     context = run.context
+    # The error log goes to the archive, which clusters may share. The root, this cluster's folder there, names its
+    # owner.
     root = ROOTS.get(context.catalog.topology.records, OWN)  # a copy of the cluster has the same id, but forks its root
     owner = quote(root.name if root else context.catalog.topology.cluster_id, safe="")
     encrypted = table.encryption is not None
@@ -79,6 +86,7 @@ async def run_bulk_put(run: JobRun) -> None:
         await store.put(f"{folder}/{transfer.id}/_started", b"")  # a wrong bucket fails before any item is written
     bucket = storage.bucket(source["S3Bucket"])
     objects = await list_objects(bucket, source.get("S3KeyPrefix", ""))
+    # The job's own output may lie under the input's prefix.
     objects = [each for each in objects if not each.key.startswith(f"{folder}/{transfer.id}/")]
     options = ReadOptions(format=source["InputFormat"], compression=source["InputCompressionType"])
     encrypted = run.context.table(run.job.table).encryption is not None

@@ -1,4 +1,4 @@
-"""Finds and lists the jobs of transfers."""
+"""Finds and lists exports, imports and bulk puts, each of which is a job's record in the catalog."""
 
 from __future__ import annotations
 
@@ -15,6 +15,7 @@ from trizone.router.transfers.transfer import BULK_PUT, EXPORT, IMPORT, Transfer
 
 PAGE_SIZE: Final = 10
 
+# By kind: the message for a malformed ARN, and the error type and message for an unknown one.
 _ERRORS: Final = {
     EXPORT: ("Invalid Export ARN", "ExportNotFoundException", "Export not found: {}"),
     IMPORT: ("Invalid Import ARN", "ImportNotFoundException", "Import not found: Import with arn: {} doesn't exist"),
@@ -32,11 +33,13 @@ def name_in_arn(arn: str, context: RequestContext) -> str:
 async def find_job(kind: str, arn: str, context: RequestContext) -> tuple[str, Job]:
     """The id and the job of this ARN. Raises ApiError."""
     invalid, error_type, missing = _ERRORS[kind]
+    # The groups are the region, the account, and the table's name, which is also the job's `subject`.
     parts = re.fullmatch(rf"{TABLE_ARN.pattern}/{kind}/[^/]+", arn)
     if parts is None:
         raise validation(invalid)
     if parts[2] != context.account_id:
         raise access_denied()
+    # Refresh the catalog. This is False if auto-admin, which owns it, has not answered.
     current = await context.catalog.confirm()
     for job_id, job in JOBS.all(context.catalog.topology.records).items():
         if job.kind == kind and job.subject == parts[3] and job.details(Transfer).arn == arn:
@@ -59,6 +62,7 @@ def page_of(
     size, token = body.get("MaxResults") or body.get("PageSize") or PAGE_SIZE, body.get("NextToken")
     if token is not None and not re.fullmatch("[0-9a-f]{112}", token):
         raise validation("Invalid Request: The NextToken is not valid")
+    # A token is a job's id, which begins with its start time, in hexadecimal and padded to a fixed length.
     by_token = {job.details(Transfer).id.encode().hex().ljust(112, "0"): job for job in jobs}  # ListImports' minimum
     tokens = sorted((each for each in by_token if token is None or each < token), reverse=True)
     more = {"NextToken": tokens[size - 1]} if len(tokens) > size else {}

@@ -1,6 +1,9 @@
 """Reads the rows of an object on the event loop.
 
 The parsers pull from a blocking file. The download stays further ahead than a record can be long, so they never wait.
+
+An import's job shares the router with clients: `steps.rest` pauses for them, and `steps.begin` keeps the wait for a
+download from counting as the job's work.
 """
 
 from __future__ import annotations
@@ -29,7 +32,7 @@ AHEAD_BYTES: Final = 2 * RECORD_BYTES_MAX
 
 
 class ObjectRows(io.RawIOBase):
-    """One object. `consumed` counts the bytes that the parser has taken."""
+    """One object of a bucket, as the file that its parser reads. `consumed` counts the bytes taken so far."""
 
     def __init__(self, store: ObjectStore, info: ObjectInfo, steps: JobSteps) -> None:
         self._steps = steps
@@ -52,6 +55,7 @@ class ObjectRows(io.RawIOBase):
         await self._fetch()
         index = 0
         for row in read_rows(cast("IO[bytes]", self), options):
+            # The parser yields None for input without a row, such as a blank line, which allows a pause.
             if row is not None:
                 if index >= skip:
                     yield index, row
@@ -86,6 +90,7 @@ class ObjectRows(io.RawIOBase):
         self._ranges, self._fetched, self.consumed = deque(map(io.BytesIO, first)), fetched, 0
 
     def _is_short(self) -> bool:
+        """Return whether the download is unfinished, and less than `AHEAD_BYTES` ahead of the parser."""
         return self._fetched < self._info.size and self._fetched < self.consumed + AHEAD_BYTES
 
     async def _fetch(self) -> None:

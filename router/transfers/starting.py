@@ -1,4 +1,8 @@
-"""Creates the job of a transfer, once for each client token."""
+"""Creates the background job of an export, import or bulk put, once for each client token.
+
+An operation calls `with_defaults`, then `earlier_job`, and `start_job` if there is none. A job is a record in the
+catalog, whose id derives from the token, so concurrent requests with one token meet at the same record.
+"""
 
 from __future__ import annotations
 
@@ -20,13 +24,14 @@ from trizone.router.transfers.transfer import Transfer
 
 TOKEN_SECONDS: Final = 8 * 3600
 DETAIL_BYTES_MAX: Final = 48 << 10
-"""Every process holds every job."""
+"""The limit on a job's parameters, because every process holds every job in its copy of the catalog."""
 
 
 async def with_defaults(body: dict[str, Any], context: RequestContext, **defaults: str) -> dict[str, Any]:
     """The request with a client token and these defaults. The token is the same for an SDK's retries."""
     if "ClientToken" not in body:
         context = await with_unique_invocation(context)
+    # Operation ids are 64-bit hashes that all attempts of one SDK call share.
     token = uuid.UUID(int=context.operation_id(0) << 64 | context.operation_id(1), version=4)
     return {"ClientToken": str(token), **defaults, **body}
 
@@ -45,7 +50,11 @@ async def start_job(
     selection: bytes = b"",
     archived: ArchivedPeriod | None = None,
 ) -> Job:
-    """The new job, or that of a concurrent request with the same token. The job creates `table` if it has no id."""
+    """The new job, or that of a concurrent request with the same token. The job creates `table` if it has no id.
+
+    Only an export has a `selection`, its serialized filter, and may read an `archived` period instead of the live
+    table.
+    """
     if not context.storage.has_buckets:
         raise validation("This cluster has no buckets: give its routers the setting archive or s3_endpoint")
     if not context.catalog.topology.enabled(Feature.TRANSFERS):
@@ -68,6 +77,7 @@ async def start_job(
     if len(job.detail) > DETAIL_BYTES_MAX:
         raise validation(f"Invalid Request: The parameters are larger than {DETAIL_BYTES_MAX} bytes")
     job_id, _ = _slot(kind, request["ClientToken"], context)
+    # Store the job unless one is there already, and return whichever is stored.
     return await context.catalog.changes.change_record(JOBS, job_id, lambda stored: stored or job) or job
 
 

@@ -16,7 +16,11 @@ BULK_PUT: Final = "bulk-operation"
 
 
 class TransferCounts(msgspec.Struct, frozen=True, omit_defaults=True):
-    """`items` includes the `errors`. `size` is that of the others in DynamoDB's bytes, and `read` that of the files."""
+    """A job's progress.
+
+    `items` counts all processed rows, including the `errors`. `size` is that of the good items, in DynamoDB's bytes.
+    `read` is the bytes read from the input files, and `total` their whole size, or None until they are listed.
+    """
 
     items: int = 0
     errors: int = 0

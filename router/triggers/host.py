@@ -113,11 +113,13 @@ class MappingHost:
         ]
         faulty = self._faults is not None and self._faults.affects(mapping.table_name)
         next_position = FINISHED if page.next is None else sequence_number(page.next)
+        # `trimmed` reports lost records. `lacks_start` says that a read from the oldest record found some expired.
         trimmed = page.trimmed or (page.lacks_start and self.starts_at_creation)
         return ShardRecords(records, next_position, page.at_head, trimmed, faulty, page.lacks_start)
 
     async def wait(self, shard: str, position: str, seconds: float) -> bool:
         """Return True once a read from `position` may find something new, and False after `seconds` or `WAIT_S`."""
+        # With a limit of 0 the node only waits. `at_head` means that no record follows yet.
         page, _ = await self._read(await self._require_mapping(), shard, position, 0, ceil(min(seconds, WAIT_S) * 1000))
         return page.next is None or page.trimmed or not page.at_head
 

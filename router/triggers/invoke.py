@@ -1,4 +1,8 @@
-"""Calls functions through Lambda's Invoke API, on Lambda or on an emulator."""
+"""Calls functions through Lambda's Invoke API, on Lambda or on an emulator.
+
+A trigger's consumer hands each batch of stream records to its *sink*. The outcome is `Returned` for success, `Raised`
+for a failure that uses up one of the batch's attempts, or `NotCalled` for one that is retried without counting.
+"""
 
 from __future__ import annotations
 
@@ -38,10 +42,11 @@ class InvokeSink:
         self._client = AwsClient(settings.lambda_endpoint, key, clock)
 
     async def deliver(self, batch: RecordBatch) -> Outcome:
-        """As `Sink.deliver`."""
+        """Invoke the mapping's function with the batch, and return the outcome."""
         path = f"/2015-03-31/functions/{quote(batch.mapping.function_name, safe='')}/invocations"
         try:
             answer = await self._client.send("POST", path, _HEADERS, batch.event(), CALL_TIMEOUT_S)
+        # A call counts as an attempt only if it has exceeded a limit.
         except HttpError as error:
             # A proxy closes connections while its server is down, and that must not use up a batch's attempts.
             return Raised(str(error)) if error.past_limit else NotCalled(str(error))
@@ -62,9 +67,13 @@ class InvokeSink:
 
 
 def judge(answer: HttpAnswer) -> Outcome:
-    """Lambda marks a function's error by a header. The Runtime Interface Emulator sends just a body, as 200 or 502."""
+    """Classify the response to an Invoke request.
+
+    Lambda marks a function's error by a header. The Runtime Interface Emulator sends just a body, as 200 or 502.
+    """
     status, headers, body = answer
     request_id, members = headers.get("x-amzn-requestid", "")[:100], _members(body)
+    # Without Lambda's own headers, the response may be the emulator's, so its body must be examined.
     is_plain = not headers.keys() & {"x-amz-executed-version", "x-amzn-errortype"}
     has_failed = "errorType" in members and ("errorMessage" in members or status != 200)
     if "x-amz-function-error" in headers or (

@@ -1,4 +1,8 @@
-"""Delivers a table's changes to its Kinesis destination: the consumer's host and sink."""
+"""Delivers a table's changes to its Kinesis destination: the consumer's host and sink.
+
+A destination reuses the machinery of Lambda triggers. It has a hidden stream on the table, and poses as a *mapping*
+from that stream to a function. A *consumer* reads the records through a *host*, and hands them in batches to a *sink*.
+"""
 
 from __future__ import annotations
 
@@ -36,7 +40,7 @@ def new_label(table: Table, random: bytes) -> str:
 
 
 def destination_labels(topology: Topology) -> Iterator[str]:
-    """Of all active destinations."""
+    """Return the labels of the streams of all active destinations."""
     destinations = (record.table.destination for record in topology.tables.values() if record.table.destinations)
     return (each.stream.label for each in destinations if each is not None and each.stream is not None)
 
@@ -52,7 +56,10 @@ class KinesisHost(MappingHost):
         self._precision = ""
 
     def current(self) -> EventSourceMapping | None:
-        """Bisecting finds a record that Kinesis refuses for good, which is then given up."""
+        """Return the destination as a mapping, or None if it is no longer active.
+
+        The mapping halves a batch that Kinesis refuses for good, until the bad record is found and given up.
+        """
         if (found := self._find()) is None:
             return None
         table, destination, stream = found
@@ -62,7 +69,7 @@ class KinesisHost(MappingHost):
         )
 
     async def stream(self, _mapping: EventSourceMapping, /) -> tuple[Table, TableStream]:
-        """The hidden stream. Raises ApiError."""
+        """Return the table and its hidden stream, and note the current precision for `shown`. Raises ApiError."""
         if (found := self._find()) is None:
             raise resource_not_found("The Kinesis destination is not active")
         table, destination, stream = found
@@ -92,13 +99,13 @@ class KinesisHost(MappingHost):
         }
 
     async def mapping(self, known: EventSourceMapping | None) -> EventSourceMapping | None:
-        """Also deletes the progress of a destination that has ended, however its table went."""
+        """Wait for a change as the base class does, and delete the stored progress once the destination is gone."""
         if (mapping := await super().mapping(known)) is None:
             await self.rows.delete()
         return mapping
 
     async def add_failure(self, failure: Failure) -> None:
-        """Also logs the loss."""
+        """Store a record of changes that were given up, and log the loss."""
         await super().add_failure(failure)
         if (mapping := self.current()) is not None:
             _log.error("changes of table %s will not reach Kinesis: %s", mapping.table_name, failure.error)
@@ -111,6 +118,7 @@ class KinesisHost(MappingHost):
 
 
 def _image(item: bytes) -> object:
+    """Return an item for the record's JSON. One without binary values needs no parsing."""
     if b'"B":' not in item and b'"BS":' not in item:
         return orjson.Fragment(item)
     return _encoded_again({"M": orjson.loads(item)})["M"]
@@ -146,7 +154,10 @@ class KinesisSink:
         self._is_failing = False
 
     async def deliver(self, batch: RecordBatch) -> Outcome:
-        """`Raised` if the batch has a record that Kinesis will never take."""
+        """Send the records that Kinesis has not accepted yet.
+
+        Return `Raised` if the batch has a record that Kinesis will never take, and `NotCalled` if it is to be retried.
+        """
         accepted = self._accepted.setdefault(batch.shard, {})
         left = [record for record in batch.records if accepted.get(record.sequence) is not record]
         try:
@@ -168,6 +179,10 @@ class KinesisSink:
         self._client.close()
 
     async def _put(self, name: str, records: Sequence[Record], accepted: dict[str, Record]) -> None:
+        """Send one PutRecords request, add its successes to `accepted`, and raise its first error.
+
+        `record.key` is a hash of the item's key. A success after a failure with that key does not count, and is resent.
+        """
         errors = await self._client.put_records(name, [(f"{each.key:08x}", memoryview(each.json)) for each in records])
         failed: dict[int, KinesisError] = {}
         for record, error in zip(records, errors, strict=True):

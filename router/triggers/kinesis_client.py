@@ -33,7 +33,7 @@ def stream_name(arn: str) -> str:
 
 
 class KinesisError(Exception):
-    """`code` is the server's, or "" if it gave no valid answer."""
+    """A failed request or record. `code` is the server's, or "" if it gave no valid answer."""
 
     def __init__(self, message: str, code: str = "") -> None:
         super().__init__(f"Kinesis answered {code}: {message}"[:MESSAGE_LENGTH_MAX] if code else message)

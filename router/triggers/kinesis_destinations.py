@@ -2,6 +2,10 @@
 
 Each operation finishes its work before it answers, so the catalog never holds ENABLING, UPDATING or DISABLING, and no
 state needs a process to complete it.
+
+`table.destinations` is the history, oldest first. Only the last can be active, and is then `table.destination`. An
+active one has a hidden stream on the table. Routers deliver that stream (`kinesis.py`), and keep their *progress* in an
+internal table, under the stream's label.
 """
 
 from __future__ import annotations
@@ -61,6 +65,7 @@ async def enable(name: str, arn: str, precision: Precision, context: RequestCont
     if reason := await blocking_reason(arn, context):
         added = replace(added, status="ENABLE_FAILED", description=reason)
     else:
+        # The progress row comes first, because a destination without one would never be delivered.
         await ProgressTable(context, label).create({})
         added = replace(added, stream=TableStream(label, "NEW_AND_OLD_IMAGES", context.clock.wall(), dated_shards=True))
 
@@ -109,7 +114,7 @@ async def disable(name: str, arn: str, context: RequestContext) -> Table:
         return _with_last(table, replace(active(table), status="DISABLED", description=description, stream=None))
 
     table = await find_table(name, context)
-    active(table)
+    active(table)  # fail before the wait if it is not active
     description = "" if await drain(table, context) else _DISCARDED
     return await _change(table, change, context)  # the consumers then delete their progress
 
@@ -151,6 +156,7 @@ async def _problems(stream: TableStream, context: RequestContext) -> str:
     except (TimeoutError, ApiError):
         return "The state of the delivery cannot be read at the moment"
     if progress is not None:
+        # If the progress was never saved, the time counts from the destination's start.
         if not is_recent(progress.saved_ms / 1000 or stream.enabled, context.clock.wall(), UNATTENDED_S):
             problems.append("No router delivers the changes; check the setting kinesis_endpoint")
         elif progress.result in (CALL_FAILED, READ_FAILED):
@@ -193,7 +199,7 @@ def _with_last(table: Table, destination: KinesisDestination) -> Table:
 
 
 async def _change(table: Table, change: Callable[[Table], Table], context: RequestContext) -> Table:
-    """Never changes a new table of the same name."""
+    """Apply `change` to the table's record in the catalog, but never to a new table of the same name."""
 
     async def find() -> Table:
         if (newest := await find_table(table.name, context)).id != table.id:

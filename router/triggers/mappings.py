@@ -1,4 +1,8 @@
-"""Creates, changes and deletes mappings: a catalog record, and rows in the progress table. All raise ApiError."""
+"""Creates, changes and deletes mappings: a catalog record, and rows in the progress table. All raise ApiError.
+
+A *mapping* sends a table's stream to a Lambda function. Its row in the internal *progress table* has its position in
+each shard. That row is written before the catalog record, and deleted after it.
+"""
 
 from __future__ import annotations
 
@@ -21,7 +25,7 @@ _log = logging.getLogger(__name__)
 
 
 def existing(mapping: EventSourceMapping | None) -> EventSourceMapping:
-    """Raises Lambda's error for a missing mapping."""
+    """Return the mapping, or raise Lambda's error if it is None."""
     if mapping is None:
         raise resource_not_found("The resource you requested does not exist.")
     return mapping
@@ -32,6 +36,7 @@ async def create(mapping: EventSourceMapping, context: RequestContext) -> EventS
     mapping, may_be_stored = _modified(mapping, context), False
     table, stream = await find_stream(mapping.stream_arn, context)
     check_room(context.catalog.topology.records, mapping)  # auto-admin decides, but most refusals need no row
+    # Only a CloudFormation stack's request has a `fixed_id`. Without positions, all shards are read from their start.
     is_latest = mapping.starting_position == "LATEST" and not (context.fixed_id and _follows(mapping, table, context))
     positions = latest((await listing_of(table, stream, context)).shards) if is_latest else {}
     await ProgressTable(context, mapping.uuid).create(positions)
@@ -44,6 +49,7 @@ async def create(mapping: EventSourceMapping, context: RequestContext) -> EventS
     try:
         await context.catalog.changes.change_record(MAPPINGS, mapping.uuid, store)
     except ApiError as error:
+        # Delete the row only if the record was certainly not stored.
         if error.status < 500 or not may_be_stored:  # a mapping without its row would never run
             await _delete_rows(mapping.uuid, context)
         raise
@@ -63,7 +69,7 @@ def _follows(mapping: EventSourceMapping, table: Table, context: RequestContext)
 async def update(
     uuid: str, change: Callable[[EventSourceMapping], EventSourceMapping], context: RequestContext
 ) -> EventSourceMapping:
-    """`change` may be applied to its own result."""
+    """Apply `change` to the stored mapping, and return the result. A retry may apply it to its own result."""
 
     def modify(stored: EventSourceMapping | None) -> EventSourceMapping:
         changed = change(existing(stored))
@@ -73,7 +79,7 @@ async def update(
 
 
 async def delete(uuid: str, context: RequestContext) -> None:
-    """With its progress and failure records."""
+    """Delete the mapping, and then its progress and failure records."""
     await context.catalog.changes.change_record(MAPPINGS, uuid, lambda _: None)
     await _delete_rows(uuid, context)
 
@@ -86,5 +92,8 @@ async def _delete_rows(uuid: str, context: RequestContext) -> None:
 
 
 def _modified(mapping: EventSourceMapping, context: RequestContext) -> EventSourceMapping:
-    """Consumers order a mapping's versions by this time, and routers' clocks differ."""
+    """Return the mapping with a modification time that is later than its last.
+
+    Consumers order a mapping's versions by this time, and routers' clocks differ.
+    """
     return replace(mapping, modified=round(max(context.clock.wall(), mapping.modified + 0.001), 3))

@@ -1,4 +1,9 @@
-"""The metrics of the mappings and Kinesis destinations that routers deliver."""
+"""The metrics of the mappings and Kinesis destinations that routers deliver.
+
+A *mapping* sends a stream to a function. Each router keeps a *consumer* for it, but only the *owner*, which holds its
+lease, delivers. `consumer.term` is that period of ownership, or None. Routers leave `local` mappings to other
+processes.
+"""
 
 from __future__ import annotations
 
@@ -25,7 +30,10 @@ _COUNTERS: Final = {
 
 
 def trigger_metrics(runners: Sequence[ConsumerRunner], topology: Topology) -> Iterable[Metric]:
-    """Series end with their mapping. Its counters exist before this router owns it, so that the first drop shows."""
+    """Yield the metric families. A deleted mapping's series disappear.
+
+    A mapping's counters are reported before this router owns it, so that Prometheus sees their first increase.
+    """
     lag = GaugeMetricFamily(f"{_PREFIX}_lag_seconds", "Age of the oldest waiting record, at the owner.", labels=_LABELS)
     counters = {
         field: CounterMetricFamily(f"{_PREFIX}_{name}", text, labels=_LABELS)

@@ -1,4 +1,8 @@
-"""Keeps a consumer for each mapping that this router can deliver. All routers do, and the lease picks one."""
+"""Keeps a consumer for each mapping that this router can deliver. All routers do, and the lease picks one.
+
+A *mapping* sends a table's stream to a function or to Kinesis. Its *consumer* reads records through a *host* and
+delivers them to a *sink*, but only while it holds the mapping's lease.
+"""
 
 from __future__ import annotations
 
@@ -53,6 +57,7 @@ class ConsumerRunner:
             self._close_sink(id_)
 
     async def _watch(self) -> None:
+        """Start a consumer for each new mapping, whenever the catalog changes."""
         catalog, clock = self._context.catalog, self._context.clock
         while True:
             for id_ in self._wanted(catalog.topology):
@@ -64,6 +69,7 @@ class ConsumerRunner:
             await catalog.wait_for(epoch, version + 1, WATCH_S)
 
     async def _run(self, id_: str) -> None:
+        """Run a consumer until it ends by itself, when its mapping is deleted, and then forget it."""
         await self.consumers[id_].run()
         del self.consumers[id_]
         self._close_sink(id_)
@@ -73,4 +79,5 @@ class ConsumerRunner:
             sink.close()
 
     def _new_owner(self) -> str:
+        """Return a unique name under which a consumer takes a lease."""
         return f"{self._name}/{self._context.random.bytes(6).hex()}"

@@ -1,4 +1,9 @@
-"""The triggers of one router. It imports the rest of this folder only when a setting or a request needs it."""
+"""The triggers of one router. It imports the rest of this folder only when a setting or a request needs it.
+
+A trigger, or *mapping*, sends a table's stream to a function. Its *consumer* reads records and saves its progress
+through a *host*, and delivers to a *sink*. The consumer of a `local` mapping is run by a test or `trizone trigger run`,
+which have the function's code; the router is then only its host.
+"""
 
 from __future__ import annotations
 
@@ -46,7 +51,10 @@ class RouterTriggers:
 
     @cached_property
     def context(self) -> RequestContext:
-        """With an executor of its own: waiting reads must not count as the load of clients, or queue behind it."""
+        """The context for consumers, which has its own executor for calls to storage nodes.
+
+        Their long polls must not count as the load of clients, or queue behind it.
+        """
         settings, context = self._settings, self._requests
         self._executor = Executor(
             self._transport,
@@ -104,6 +112,7 @@ class RouterTriggers:
 
         mapping_id, _, method = target.decode("latin-1").removeprefix(HOST_PATH).partition("/")
         try:
+            # This timeout has no deadline. `close` makes it expire, to end the long polls.
             async with asyncio.timeout(None) as until_closed:
                 self._serving.add(until_closed)
                 return await answer(self._cached_host(mapping_id), method, body)
@@ -113,7 +122,7 @@ class RouterTriggers:
             self._serving.discard(until_closed)
 
     def on_close(self, close: Callable[[], Awaitable[None]]) -> None:
-        """`close` ends consumers that use a `host` in this process."""
+        """Register a function to await at shutdown, which ends consumers that use a `host` in this process."""
         self._closers.append(close)
 
     async def close(self) -> None:

@@ -1,4 +1,9 @@
-"""How a mapping is doing, from its stored progress. Any router can tell, whoever owns the mapping."""
+"""How a mapping is doing, from its stored progress. Any router can tell, whoever owns the mapping.
+
+A *mapping* sends a table's stream to a function. Its *owner* is the process that delivers it now, and that saves its
+progress regularly. A `local` mapping is delivered by a test or `trizone trigger run`, and so needs no
+`lambda_endpoint`.
+"""
 
 from __future__ import annotations
 
@@ -25,7 +30,7 @@ UNREADABLE: Final = "PROBLEM: The mapping's progress cannot be read"
 
 
 def has_live_owner(progress: MappingProgress, context: RequestContext) -> bool:
-    """By this router's clock, so it is good for display only."""
+    """Return whether an owner has saved the progress recently. Clocks differ, so no lease may depend on this."""
     return bool(progress.owner) and is_recent(progress.saved_ms / 1000, context.clock.wall(), TAKEOVER_S)
 
 
@@ -64,7 +69,7 @@ async def is_drained(uuid: str, context: RequestContext) -> bool:
 
 
 async def lag_s(mapping: EventSourceMapping, progress: MappingProgress, context: RequestContext) -> float | None:
-    """The age of the oldest record that is not over. None if the stream is gone or cannot be read now."""
+    """Return the age of the oldest record that awaits delivery, or 0. None if the stream is gone or unreadable."""
     host = MappingHost(context, mapping.uuid)
     try:
         async with asyncio.timeout(LAG_S):

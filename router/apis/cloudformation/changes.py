@@ -1,4 +1,10 @@
-"""The operations that change stacks and change sets. All raise ApiError."""
+"""The operations that change stacks and change sets. All raise ApiError.
+
+A deployment is first *planned* (`request.py`), and then runs in the background (`router/stacks/`). The names and ids of
+its new resources derive from a random `seed`, so planning again gives the same ones. A stack's `generation` rises with
+each operation, which makes earlier change sets obsolete. To *adopt* is to make an existing table part of the stack. A
+stack is saved by compare-and-set, so `save` and `begin` return False if another request was first.
+"""
 
 from __future__ import annotations
 
@@ -115,6 +121,7 @@ async def create_change_set(request: StackRequest) -> Body:
     adopts = body.get("ImportExistingResources", False)
     planned = await request.plan(stack, await request.input(stack.input), seed, adopts=adopts)
     await request.count_items(stack, planned)
+    # A stack without a revision has never been saved.
     if not stack.revision:
         await store.prepare_new()
         stack.report(REVIEW, stack.created, "User Initiated")
@@ -161,6 +168,7 @@ async def delete_change_set(request: StackRequest) -> Body:
 
 
 def _deletions(plan: StackPlan) -> Counter[str]:
+    """Count the tables and replicas that the plan deletes, by a text that names each."""
     tables = Counter(each.logical_id for each in plan.changes if each.deletes_table)
     return tables + Counter(
         f"{each.logical_id} in {region}" for each in plan.changes for region in each.deleted_regions
@@ -168,16 +176,21 @@ def _deletions(plan: StackPlan) -> Counter[str]:
 
 
 async def _deploy(request: StackRequest, stack: Stack, planned: PlannedInput, seed: str, on_failure: str) -> bool:
+    """Start the planned deployment, and wait briefly for its end. Return False if another operation was first."""
     body = request.body
     on_failure = on_failure or ("DO_NOTHING" if body.get("DisableRollback") else "ROLLBACK")
     retains = not body.get("RetainExceptOnCreate")
+    # From now on, only the tables that the plan has shown may be adopted.
     request.calls.adoption = request.calls.adoption._replace(is_open=False, table_ids=planned.plan.adopted_ids)
     order = DeploymentOrder(planned.wanted, planned.template, planned.plan, seed, on_failure, retains)
     return await StackDeployment(await _operation(request, stack, planned.doomed), order).begin()
 
 
 async def _operation(request: StackRequest, stack: Stack, doomed: list[TableLoss]) -> StackOperation:
-    """With KeepItems, tables are checked now, when a refusal changes nothing, and again before their deletion."""
+    """Record the request's token in the stack, and return an operation that may delete the `doomed` tables.
+
+    With KeepItems, tables are checked now, when a refusal changes nothing, and again before their deletion.
+    """
     guard = ItemGuard(request.body.get("KeepItems", False), frozenset(request.body.get("ConfirmedLosses", ())))
     sentence, keys = at_risk([(each, await request.calls.has_items(each)) for each in guard.covered(doomed)])
     if keys:
@@ -189,6 +202,7 @@ async def _operation(request: StackRequest, stack: Stack, doomed: list[TableLoss
 
 
 async def _is_repeated(request: StackRequest, stack: Stack) -> bool:
+    """Return whether the request is a retry, by its token. Raises ApiError if another operation used that token."""
     operation = stack.tokens.get(token := await request.token())
     if operation not in (None, request.context.operation):
         raise ApiError("TokenAlreadyExistsException", f"The token {token} was used for another operation.")

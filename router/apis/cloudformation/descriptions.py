@@ -1,4 +1,9 @@
-"""The operations that describe stacks, change sets and templates. All raise ApiError."""
+"""The operations that describe stacks, change sets and templates. All raise ApiError.
+
+Members that are None are left out of the XML. `hide_in_value` masks the values of NoEcho parameters. A stack's
+`generation` counts its operations, and a change set is valid only for the generation in which it was made. Members that
+AWS lacks, such as Skipped, Loss and AtRisk, are for Trizone's own client.
+"""
 
 from __future__ import annotations
 
@@ -73,10 +78,12 @@ async def list_exports(request: StackRequest) -> Body:
 async def describe_stack_events(request: StackRequest) -> Body:
     """DescribeStackEvents, newest first. The token is an event's number, which later events do not shift."""
     stack = await request.stack()
+    # Without a NextToken the position is 0, and every event passes.
     events = [each for each in reversed(stack.events) if each.number < (_position(request) or each.number + 1)]
     shown = [
         {
             **_names(stack),
+            # The stack's ARN ends in its UUID.
             "EventId": f"{stack.id[-36:]}-{each.number}",
             "LogicalResourceId": each.logical_id,
             "PhysicalResourceId": each.physical_id,
@@ -300,6 +307,7 @@ def _change(change: ResourceChange) -> Body:
 
 
 def _position(request: StackRequest) -> int:
+    """Return the number in the request's NextToken, or 0 if it has none."""
     token = request.body.get("NextToken", "0")
     if not (token.isascii() and token.isdigit()):
         raise validation("The NextToken is not valid.")
@@ -307,6 +315,7 @@ def _position(request: StackRequest) -> int:
 
 
 def _page(request: StackRequest, entries: list[Any]) -> tuple[list[Any], Body]:
+    """Return the requested page of the entries, and the response's NextToken member."""
     end = _position(request) + PAGE
     return entries[end - PAGE : end], {"NextToken": str(end) if entries[end:] else None}
 

@@ -24,7 +24,11 @@ _OPERATIONS: Final = operations_by_name((DYNAMODB, SCALING, LAMBDA))
 
 
 def dry_run(context: RequestContext, name: str, request: dict[str, Any], table: Table | None) -> Table | None:
-    """A `DryRun`. Of some operations it checks only the shape."""
+    """Validate the request for the operation `name`, and return `table` as it would be afterwards. Raises ApiError.
+
+    `table` is None if there is none. Operations without a case below get only the checks of AWS's service model. A
+    table is returned unchanged for them, and for policies and mappings.
+    """
     _OPERATIONS[name].shape.validate(body := deepcopy(request))
     match name:
         case "CreateTable":
@@ -35,6 +39,7 @@ def dry_run(context: RequestContext, name: str, request: dict[str, Any], table: 
         case "UpdateTable" if table is not None:
             check_strong_request(body, context.region)
             update_table.check_request(body)
+            # A `fixed_id` marks the request as a stack's, for which UpdateTable has slightly different rules.
             return update_table.changed_table(table, body, replace(context, fixed_id=table.table_id))
         case "UpdateTimeToLive" if table is not None:
             return update_time_to_live.changed_table(table, body["TimeToLiveSpecification"], context.clock.wall())

@@ -1,4 +1,4 @@
-"""The function of each operation."""
+"""Dispatches each CloudFormation operation to the function that implements it."""
 
 from __future__ import annotations
 
@@ -32,5 +32,5 @@ _HANDLERS: Final = {
 
 
 async def handle(name: str, body: Body, context: RequestContext) -> Body:
-    """The result as JSON. Raises ApiError."""
+    """Run the operation of this name, and return the members of its response. Raises ApiError."""
     return await _HANDLERS[name](StackRequest(body, context))

@@ -1,4 +1,7 @@
-"""The names and ARNs of stacks and change sets. Each ARN has its stack's name, by which policies judge. Pure."""
+"""Builds and parses the names and ARNs of stacks and change sets. Pure.
+
+A change set's ARN ends in its stack's name, so that a request can be authorized without looking the change set up.
+"""
 
 from __future__ import annotations
 
@@ -11,7 +14,7 @@ NAME: Final = "[a-zA-Z][-a-zA-Z0-9]{0,127}"
 
 
 def arn(region: str, account_id: str, *parts: str) -> str:
-    """Of `stack/NAME/UUID` or `changeSet/NAME/UUID/STACK`."""
+    """Return the ARN whose `parts` are `stack/NAME/UUID` or `changeSet/NAME/UUID/STACK`."""
     return f"arn:aws:cloudformation:{region}:{account_id}:{'/'.join(parts)}"
 
 
@@ -34,7 +37,7 @@ def is_name(name: str) -> bool:
 
 
 def check_new(name: str, member: str) -> None:
-    """Raises ApiError."""
+    """Raise ApiError if the name of a new stack or change set is invalid. `member` is for the message."""
     if not is_name(name):
         raise validation(
             f"1 validation error detected: Value '{name}' at '{member}' failed to satisfy constraint: "

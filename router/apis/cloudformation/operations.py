@@ -1,4 +1,9 @@
-"""The API of CloudFormation. The engine is imported with its first operation."""
+"""Registers CloudFormation's API and its IAM permissions. The code for stacks is imported on first use.
+
+A stack's tags and full ARN must be read from storage. So a permission has a `look_up`, whose result takes its place if
+a policy depends on them. A Deny always refuses the request. A missing Allow only causes a warning for `Need.EXPECTED`,
+and nothing for `Need.OPTIONAL`.
+"""
 
 from __future__ import annotations
 
@@ -27,7 +32,10 @@ def _spec(name: str) -> OperationSpec:
 
 
 def _permissions(action: str, body: dict[str, Any], arns: Arns) -> Iterator[AccessRequest]:
-    """What a stack then does to tables needs the same permissions as if the caller did it."""
+    """Yield the permissions that a request needs on its stack.
+
+    What a stack then does to tables needs the same permissions as if the caller did it.
+    """
     if not (name := names.stack_name(body)):
         yield AccessRequest(action, "*")
         if action == f"{PREFIX}DescribeStacks":

@@ -51,6 +51,7 @@ class QueryProtocol:
     def decode(self, request: HttpRequest, shape: OperationShape) -> dict[str, Any]:
         if b"origin" in request.headers or b"sec-fetch-site" in request.headers:  # a form needs no preflight
             raise ApiError("AccessDeniedException", "Web pages cannot use stacks.")
+        # The form's (name, value) pairs, still percent-encoded.
         fields = [each.partition("=")[::2] for each in request.body.decode("latin-1").split("&", FIELDS_MAX) if each]
         sizes = [len(name) + len(value) for name, value in fields if name != "TemplateBody"]
         if len(fields) > FIELDS_MAX or sum(sizes) > FORM_BYTES_MAX or max(sizes) > FIELD_BYTES_MAX:
@@ -89,11 +90,13 @@ def decoded(value: str) -> str:
 
 
 def _field(form: bytes, start: bytes) -> str:
+    """Return up to 100 characters of the value after `start`, or "" if there is none, without parsing the form."""
     at = form.find(start) + len(start)
     return form[at : at + 100].partition(b"&")[0].decode("latin-1") if at >= len(start) else ""
 
 
 def _name(shape: OperationShape) -> str:
+    """Return the operation's name without its prefix "cloudformation:"."""
     return shape.operation.partition(":")[2]
 
 
@@ -101,15 +104,19 @@ def _place(members: dict[Any, Any], structure: str, path: list[str], text: str) 
     """Put the field `Name` or `Name.member.N[.Name]` into a structure. A list is a dictionary by N at first."""
     name, *rest = path
     if name not in SHAPES[structure]["members"]:
+        # A known but unsupported member is ignored if it is empty or false.
         if name not in REFUSED or text not in ("", "false"):
             reason = REFUSED.get(name, f"{structure} has no such member in Trizone.")
             raise validation(f"Unsupported {name[:100]} parameter. {reason}")
         return
+    # The shape of a list's elements, or None for a scalar. "Word" is a plain string; other elements are structures.
     inner = SHAPES[name].get("member")
     if inner is None and not rest:
         members[name] = _scalar(name, text)
+    # `Name=` stands for an empty list.
     elif inner and not rest and not text:
         members.setdefault(name, {})
+    # A string's path must end at its number, and a structure's must go on to a member.
     elif inner and re.fullmatch(r"member\.[0-9]{1,4}", ".".join(rest[:2])) and (inner == "Word") == (len(rest) == 2):
         entries = members.setdefault(name, {})
         if inner == "Word":

@@ -1,4 +1,11 @@
-"""One request: its stack, change set, template and plan. All methods raise ApiError."""
+"""Finds the stack and change set of a CloudFormation request, and plans its template. All methods raise ApiError.
+
+The operations in `changes.py` and `descriptions.py` each get a `StackRequest`. The terms: an *input* is a template with
+its parameters and tags, and its `hidden` parameters are those with NoEcho. A *site* is a snapshot of the cluster. To
+*adopt* is to make an existing table part of the stack, and to *take over* is to adopt from another stack's nested
+stack. New resources' names derive from the `seed`. `in_turn` queues work for a thread that processes one template at a
+time.
+"""
 
 from __future__ import annotations
 
@@ -49,7 +56,7 @@ class PlannedInput(NamedTuple):
 
 
 class StackRequest:
-    """`name` is the stack's, or ""."""
+    """One request, with access to the stored stacks. `name` is that of the stack that it concerns, or ""."""
 
     def __init__(self, body: Body, context: RequestContext) -> None:
         self.body, self.context, self.name = body, context, names.stack_name(body)
@@ -57,7 +64,7 @@ class StackRequest:
         self._token: str = body.get("ClientRequestToken") or body.get("ClientToken") or ""
 
     async def find(self) -> Stack | None:
-        """A deleted stack is found only by its ARN."""
+        """Return the request's stack, or None. A deleted stack is found only by its ARN."""
         given: str = self.body.get("StackName", "")
         stack = await self.store.get(self.name) if names.is_name(self.name) else None
         if not given.startswith("arn:") or (stack is not None and stack.id == given):
@@ -85,7 +92,7 @@ class StackRequest:
         return stack, found
 
     def arn(self, *parts: str) -> str:
-        """Of a stack or change set."""
+        """Return the ARN of a stack or change set in this region and account."""
         return names.arn(self.context.region, self.context.account_id, *parts)
 
     async def token(self) -> str:
@@ -168,18 +175,21 @@ class StackRequest:
 
     async def _plan(self, stack: Stack, wanted: StackInput, seed: str) -> PlannedInput:
         """Parse and plan in one turn, because a parsed template is too large to wait in the queue."""
+        # Other stacks matter only for exports and imports, so they are read only if there may be any.
         others = (
             await self.others()
             if stack.outputs or "Export" in wanted.template or "ImportValue" in wanted.template
             else []
         )
         exports = _exports(others)
+        # `work` fills in this copy of the input.
         site, wanted = self.calls.site(wanted.tags), replace(wanted)
 
         def work() -> PlannedInput:
             declared = declared_parameters(document := parse(wanted.template))
             if StrictRule.FUNCTION_IN_MAPPINGS in self.context.strict_rules:
                 check_plain_mappings(document)
+            # A parameter's value is the request's, or with KeepParameters the one chosen earlier, or else its default.
             omitted = declared.keys() - wanted.parameters.keys() if self.body.get("KeepParameters") else set()
             kept = _chosen(stack.input, omitted)
             given, defaults = kept | wanted.parameters, {name: each.default for name, each in declared.items()}
@@ -212,6 +222,7 @@ class StackRequest:
         """Return what may be adopted. Other stacks are read only if that can matter."""
         topology = self.context.catalog.topology
         own = {each.physical_id for each in (*stack.resources.values(), *stack.replaced)}
+        # Tables whose names look generated for this stack, but which it does not own. It may have left them behind.
         namesakes = {each for each in topology.table_names() if each.startswith(f"{stack.name}-")} - own
         deleted = await self.store.deleted() if namesakes else []
         events = [event for each in (stack, *deleted) if each.name == stack.name for event in each.events]
@@ -252,7 +263,7 @@ def _chosen(before: StackInput, names: set[str]) -> dict[str, str]:
 
 
 def _referred(template: StackTemplate, parameters: list[str]) -> list[str]:
-    """Those whose names appear in deployed resources or outputs."""
+    """Return those of the parameters whose names may appear in deployed resources or outputs."""
     data = template.processed
     parts = [data.get("Outputs"), *(data["Resources"][name] for name in template.resources)] if parameters else []
     words = set(re.findall(r"\w+", repr(parts)))

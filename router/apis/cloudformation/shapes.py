@@ -3,7 +3,8 @@
 `KeepItems` refuses to delete items, except for the `ConfirmedLosses`: keys from the `AtRisk` of a plan or a refusal.
 `KeepParameters` keeps the values of omitted parameters, unless they were their defaults.
 
-Each is applied, harmless or refused. Harmless ones concern what Trizone lacks, such as IAM resources or nested stacks.
+A member in `INPUTS` is applied, or ignored if it concerns what Trizone lacks, such as IAM resources or nested stacks.
+All others are refused.
 """
 
 from __future__ import annotations
@@ -12,7 +13,10 @@ from typing import Any, Final
 
 
 def _structure(members: str, required: str = "") -> dict[str, Any]:
-    """Each member has the shape of its own name."""
+    """Return a structure with these optional and required members, whose names are separated by spaces.
+
+    Each member's shape is the entry of its name in `SHAPES`.
+    """
     names = (*required.split(), *members.split())
     return {"type": "structure", "required": required.split(), "members": {name: name for name in names}}
 

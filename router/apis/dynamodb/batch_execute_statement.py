@@ -1,4 +1,9 @@
-"""BatchExecuteStatement: up to 25 PartiQL statements, each of one item and done on its own."""
+"""BatchExecuteStatement: up to 25 PartiQL statements, each of one item and done on its own.
+
+Each statement is a `_Member`, which is filled in as it is parsed, gets its table, is compiled into a call to a storage
+node, and is answered. One with an error skips the later stages, and does not stop the others. `Steps` are generators,
+at whose `yield` a large request lets others run.
+"""
 
 from __future__ import annotations
 
@@ -114,6 +119,7 @@ def _prepare_all(members: list[_Member], context: RequestContext) -> Steps[None]
 
 
 def _prepare(member: _Member, context: RequestContext, index: int) -> None:
+    """Compile the statement into its call, or record its error. One without a table has already failed."""
     if member.table is None or member.statement is None:
         return
     try:
@@ -132,6 +138,7 @@ def _get(member: _Member, select: Select, table: Table, context: RequestContext)
     if row is None:
         raise validation(_NO_KEY)
     get = storage_pb2.Get(key=row, consistent=member.consistent, projection=projection_of(select))
+    # A read has no operation id (0), and any replica may answer it unless it is consistent.
     return Call(table, row, get, 0, not member.consistent, context.request_id)
 
 
@@ -146,7 +153,10 @@ def _calls(members: list[_Member]) -> list[Call]:
 
 
 async def _carry_out(members: list[_Member], context: RequestContext) -> None:
-    """Raises StalePlanError if a table has changed. Each write still happens only once after replanning."""
+    """Send all calls, and record each statement's reply or error.
+
+    Raises StalePlanError if a table has changed. Each write still happens only once after replanning.
+    """
     called = [member for member in members if member.call is not None]
     results = await context.executor.call_all(_calls(called))
     for member, result in zip(called, results, strict=True):
@@ -172,7 +182,7 @@ def _answer(members: list[_Member], body: dict[str, Any]) -> bytes:
 
 
 def _response(member: _Member) -> bytes:
-    """DynamoDB names the table unless the statement was refused before it ran."""
+    """Return one entry of Responses. DynamoDB names the table unless the statement was refused before it ran."""
     name = b"" if member.table is None else b'"TableName":' + orjson.dumps(member.table.name)
     if member.error is not None:
         error = statement_error(member.error)

@@ -1,4 +1,8 @@
-"""BatchGetItem: up to 100 items of any tables, each read on its own."""
+"""BatchGetItem: up to 100 items of any tables, each read on its own.
+
+`Steps` are generators, at whose `yield` a large request lets others run. A `raw` key is as the client sent it, which is
+how UnprocessedKeys returns it.
+"""
 
 from __future__ import annotations
 
@@ -67,6 +71,7 @@ def plan(body: dict[str, Any], context: RequestContext) -> Plan:
 
 
 def _plan_in_current_wording(body: dict[str, Any], context: RequestContext) -> Steps[Plan]:
+    """Plan the request. Of DynamoDB's two wordings of some validation errors, this operation has the newer."""
     try:
         return (yield from _plan(body, context))
     except ApiError as error:
@@ -76,6 +81,7 @@ def _plan_in_current_wording(body: dict[str, Any], context: RequestContext) -> S
 def _plan(body: dict[str, Any], context: RequestContext) -> Steps[Plan]:
     requests: dict[str, dict[str, Any]] = body["RequestItems"]
     if len(requests) > 1 and {name for request in requests.values() for name in request}.issuperset(_PROJECTIONS):
+        # This raises DynamoDB's error for mixing expressions with legacy parameters.
         check_together([_PROJECTIONS[0]], [_PROJECTIONS[1]])
     parts = yield from map_steps(_wanted, requests.values())
     wanted = dict(zip(requests, parts, strict=True))
@@ -109,6 +115,10 @@ def _wanted(request: dict[str, Any]) -> _Wanted:
 
 
 def _calls(table: Table, part: _Wanted, context: RequestContext, *, brief: bool) -> list[Call]:
+    """Validate one table's keys, and return a call for each. Any replica may answer unless the read is consistent.
+
+    `brief` says that the client wants no consumed capacity, so nodes need not work out the cost of vectors.
+    """
     check_key_paths(part.compiled, table)
     for key in part.keys:
         validate_key(table, key)
@@ -188,9 +198,11 @@ def _body(body: dict[str, Any], tables: dict[str, Table], wanted: dict[str, _Wan
     """Return the response. Its items are copied only once, since they may have 16 MB."""
     pieces = [b'{"Responses":{']
     for name, part in wanted.items():
+        # The items with commas between them.
         separated = [b","] * (2 * len(part.items) - 1)
         separated[::2] = part.items
         pieces += (orjson.dumps(name), b":[", *separated, b"],")
+    # Replace the last table's comma by the closing brace.
     pieces[-1] = b"]}"
     unprocessed = {
         name: {**part.request, "Keys": part.unprocessed} for name, part in wanted.items() if part.unprocessed
@@ -203,6 +215,7 @@ def _body(body: dict[str, Any], tables: dict[str, Table], wanted: dict[str, _Wan
     return b"".join((*pieces, b',"UnprocessedKeys":', orjson.dumps(unprocessed), capacity, b"}"))
 
 
+# The router's queue estimates the number of keys by counting `}}`, which ends each, in the undecoded body.
 SPEC = OperationSpec(
     plan, on_batch_get, "data", batch_items, "batch", weight=Weight(FIRST_TABLE, b"}}", per_member=MEMBER_WEIGHT // 4)
 )

@@ -1,4 +1,9 @@
-"""BatchWriteItem: up to 25 puts and deletes, each done on its own; all are checked before any is done."""
+"""BatchWriteItem: up to 25 puts and deletes, each done on its own; all are checked before any is done.
+
+Each put or delete is a *member*. The members of one partition are sent as a *group*, and the replies are sorted back
+into the request's order. A `row` is an item's encoded key. By a write's operation id and `tag`, its partition
+recognizes a retry. `Steps` are generators, at whose `yield` a large request lets others run.
+"""
 
 from __future__ import annotations
 
@@ -203,6 +208,11 @@ def _by_member(
 
 
 def _of_group(group: list[_WriteTarget], result: storage_pb2.Reply | ApiError, *, counted: bool) -> Sequence[_Result]:
+    """Return one result for each member of the group.
+
+    A node answers a group in the field `transact`: with a result for each member, or with only the items' old sizes if
+    all have succeeded. An error of the whole call holds for every member.
+    """
     if isinstance(result, ApiError) or not result.HasField("transact"):
         if len(group) > 1 and not isinstance(result, ApiError) and result.HasField("write"):
             raise StalePlanError  # this answers only the first member: an earlier try was above our feature level
@@ -238,6 +248,7 @@ def _distribute(
             result = next(replies)
             if result is not _DONE and (isinstance(result, ApiError) or result.HasField("failure")):
                 error = result if isinstance(result, ApiError) else error_of(result.failure)
+                # A table is locked while its encryption key cannot be used.
                 if isinstance(error, TableLockedError) and not all(isinstance(r, TableLockedError) for r in results):
                     raise in_doubt(error.message)  # other members may be written
                 if not retryable(error):

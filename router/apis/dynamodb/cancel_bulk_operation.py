@@ -25,6 +25,7 @@ async def handle(body: dict[str, Any], context: RequestContext) -> dict[str, Any
 
 
 def _cancelling(job: Job | None) -> Job:
+    """Return the job flagged for cancellation. Raises ApiError if it has ended, unless it was flagged before."""
     if job is None:
         raise validation("Invalid Request: The bulk operation is not in progress")
     if not (job.running or job.cancelling):

@@ -14,11 +14,15 @@ from trizone.router.tables.continuous_backups import find_backup_source
 
 
 async def handle(body: dict[str, Any], context: RequestContext) -> dict[str, Any]:
-    """The backup has every write that was acknowledged before the request, and none sent after the response."""
+    """Start a backup of the table.
+
+    The backup has every write that was acknowledged before the request, and none sent after the response.
+    """
     await context.catalog.refresh()
     table = context.catalog.check_key(await find_backup_source(body["TableName"], context))
     if not context.catalog.topology.enabled(Feature.ARCHIVE):
         raise unavailable("Backups need the new version on every process: finish the upgrade, then try again")
+    # A strongly consistent global table must first have the writes that other regions have acknowledged.
     await catch_up(table, context)
     now = context.clock.wall()
     key, backup = await context.catalog.archive.create_backup(table, body["BackupName"], now, context.random)

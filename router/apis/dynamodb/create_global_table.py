@@ -28,6 +28,7 @@ async def handle(body: dict[str, Any], context: RequestContext) -> dict[str, Any
     except ApiError as error:
         raise table_not_there(name) from error
     now = context.clock.wall()
+    # The result is unused: this only raises its errors ahead of those about the stream and the items.
     made_global_table(table, group, context.region, context.catalog.regions, now)
     items, _, _ = await counts(table, context)
     check_empty_with_stream(table, items)

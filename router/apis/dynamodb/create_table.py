@@ -35,6 +35,7 @@ def plan(body: dict[str, Any], context: RequestContext) -> Plan:
     """Validate the request, then have auto-admin create the table."""
     table = table_of(body, context)
     if table.resource_policy:
+        # Refuse a Deny that cannot be evaluated, and a policy that the caller could never change again.
         check_enforceable(table.resource_policy, "", context)
         check_no_lockout(table, table_arn(context.region, context.account_id, table.name), context)
 
@@ -76,6 +77,7 @@ def table_of(body: dict[str, Any], context: RequestContext) -> Table:
         billing=billing,
         on_demand_since=now if billing == "PAY_PER_REQUEST" else 0.0,
         throughput=Throughput(throughput.get("ReadCapacityUnits", 0), throughput.get("WriteCapacityUnits", 0)),
+        # -1 means no maximum.
         on_demand_read=ceilings.get("MaxReadRequestUnits", -1),
         on_demand_write=ceilings.get("MaxWriteRequestUnits", -1),
         local_indexes=tuple(index_of(element) for element in body.get("LocalSecondaryIndexes") or ()),
@@ -152,7 +154,9 @@ def _check_use(body: dict[str, Any], names: Sequence[str]) -> None:
 
 
 def _check_ceilings(body: dict[str, Any]) -> dict[str, int]:
+    """Validate and return the request's OnDemandThroughput, the maximum rates of an on-demand table."""
     ceilings: dict[str, int] = body.get("OnDemandThroughput") or {}
+    # The end of the error message for a provisioned table, which may have no maxima; "" allows them.
     provisioned = "" if body.get("BillingMode") == "PAY_PER_REQUEST" else "table BillingMode is PROVISIONED."
     checks.check_on_demand_ceilings(ceilings, provisioned=provisioned, lowest=1)
     return ceilings

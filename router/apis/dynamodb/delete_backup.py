@@ -24,6 +24,7 @@ async def handle(body: dict[str, Any], context: RequestContext) -> dict[str, Any
         return backup and replace(backup, deleted_by=backup.deleted_by or context.operation_id())
 
     key, backup = await find_backup(arn, context)
+    # Only system backups expire. A `foreign` one is another cluster's, which a cluster restore has merely listed here.
     if backup.expires and not backup.foreign:
         raise validation(
             f"Invalid Request: User is not allowed to delete the system backup with arn {arn}. "
@@ -31,6 +32,7 @@ async def handle(body: dict[str, Any], context: RequestContext) -> dict[str, Any
         )
     if is_being_restored(arn, context):
         raise ApiError("BackupInUseException", f"Backup is being used to restore table: {arn}")
+    # Of concurrent deletions only one may succeed: the first to write its operation id into the record.
     deleted = await context.catalog.changes.change_record(BACKUPS, key, as_deleted)
     await context.catalog.changes.change_record(BACKUPS, key, lambda _: None)
     if deleted is None or deleted.deleted_by != context.operation_id():

@@ -1,4 +1,7 @@
-"""DeleteItem: deletes an item if it exists."""
+"""DeleteItem: deletes an item if it exists.
+
+The plan is one call to the partition that owns the item's key, whose leader evaluates the condition.
+"""
 
 from __future__ import annotations
 
@@ -28,6 +31,7 @@ def plan(body: dict[str, Any], context: RequestContext) -> Plan:
     try:
         return _plan(body, context)
     except ApiError as error:
+        # DynamoDB prefixes some texts with "1 validation error detected".
         raise in_envelope(error) from None
 
 
@@ -45,6 +49,7 @@ def _plan(body: dict[str, Any], context: RequestContext) -> Plan:
             condition=wire_condition(compiled, body),
             return_old=body.get("ReturnValues") == "ALL_OLD",
         )
+        # By the operation id and the tag, the partition recognizes a retry. A brief reply omits the costs of indexes.
         call = Call(
             table,
             row,

@@ -16,6 +16,7 @@ from trizone.router.tables.table_changes import change_table
 
 async def handle(body: dict[str, Any], context: RequestContext) -> dict[str, Any]:
     """Delete the policy. A missing policy is an error only if a revision was expected."""
+    # The deleted policy's revision, if any. `change` runs again after a conflict, and its last run counts.
     removed: list[str] = []
 
     def change(table: Table) -> Table:

@@ -28,6 +28,7 @@ async def handle(body: dict[str, Any], context: RequestContext) -> dict[str, Any
         raise StalePlanError  # this router was behind, so the caller was authorized for an earlier table
     if table.loading != "import":  # deleting the table cancels an import
         check_idle(table, "UPDATING")
+    # A vector index that is being built prevents the deletion, unless the table's encryption key is unusable.
     if not context.catalog.key_refusal(table):
         check_table_deletable(table, context.catalog.topology, context.clock.wall())
     check_deletable(table)
@@ -36,6 +37,7 @@ async def handle(body: dict[str, Any], context: RequestContext) -> dict[str, Any
             "Resource cannot be deleted as it is currently protected against deletion. "
             "Disable deletion protection first."
         )
+    # Give the table's Kinesis destination time to receive the last changes.
     if table.destination is not None:
         from trizone.router.triggers.kinesis_destinations import drain
 
@@ -59,12 +61,18 @@ async def _find_again(table: Table, context: RequestContext, *, restoring: bool 
 
 
 def _leaving(table: Table, now: float) -> Table:
+    """Return the global table with this region's replica marked for removal. Raises ApiError."""
     check_deletable(table)
     return leaving(table, now)
 
 
 async def _drop(table: Table, context: RequestContext) -> Table:
-    """Delete by compare-and-set: the table may become strong, and a call that is sent again may meet its successor."""
+    """Delete the table's record by compare-and-set, and return the deleted table.
+
+    Meanwhile it may become a strongly consistent global table, which `check_deletable` refuses, and a call that is sent
+    again may meet a new table of the same name.
+    """
+    # A CloudFormation stack's request, which has a `fixed_id`, gets one try: the stack checks again before it retries.
     for _ in range(1 if context.fixed_id else ATTEMPTS_MAX):
         check_deletable(table := await _find_again(table, context, restoring=not context.fixed_id))
         try:

@@ -31,6 +31,7 @@ _log = logging.getLogger(__name__)
 async def handle(body: dict[str, Any], context: RequestContext) -> dict[str, Any]:
     """The catalog's description, with the counts of all partitions."""
     table = await find_table(body["TableName"], context, restoring=True)
+    # In a single-process cluster a partition may be lazy: it has one replica, which opens only at its first request.
     if any(map(Partition.is_lazy, context.catalog.topology.partitions_of(table.id))):
         (items, size, local), derived = await counts(table, context), {}
         if items:  # lazy partitions feed an index only when somebody waits for it
@@ -54,6 +55,7 @@ async def handle(body: dict[str, Any], context: RequestContext) -> dict[str, Any
 
 async def counts(table: Table, context: RequestContext) -> tuple[int, int, dict[str, Counts]]:
     """Items, their size in DynamoDB's bytes, and what each local index holds, by name; over all partitions."""
+    # With a `key_refusal`, the table's encryption key is unusable, so its partitions cannot be read.
     if table.status in ("CREATING", "DELETING") or table.key_refusal:
         return 0, 0, {}
     replies = await fan_out(context.executor, table.id, lambda partition: _statistics(table, partition, context))
@@ -81,7 +83,9 @@ async def _statistics(table: Table, partition: Partition, context: RequestContex
     """A partition's counts: its leader's, or any replica's when the leader is silent."""
     for any_replica in (False, True):
         call = Call.to(partition, table, storage_pb2.Statistics(), any_replica=any_replica)
-        call.for_request = context.request_id  # jobs would yield to a `request_id`, and so to those who wait for them
+        # A `request_id` would count as client traffic, which slows background jobs: the very ones that callers poll
+        # for. `for_request` only links the call to the request's diagnostics.
+        call.for_request = context.request_id
         try:
             async with asyncio.timeout(STATISTICS_SECONDS):
                 return (await context.executor.call(call)).statistics

@@ -12,7 +12,7 @@ from trizone.router.triggers.kinesis_destinations import PRECISION, enable
 
 
 async def handle(body: dict[str, Any], context: RequestContext) -> dict[str, Any]:
-    """As in DynamoDB, a stream that cannot be used is no error here: the description shows it."""
+    """Add the destination. As on DynamoDB, an unusable stream is no error here, but shows as ENABLE_FAILED later."""
     arn, configuration = body["StreamArn"], body.get("EnableKinesisStreamingConfiguration") or {}
     precision: Precision = configuration.get(PRECISION) or ""
     table = await enable(body["TableName"], arn, precision, context)

@@ -1,4 +1,8 @@
-"""ExecuteTransaction: up to 100 PartiQL statements, as one consistent read or one atomic write."""
+"""ExecuteTransaction: up to 100 PartiQL statements, as one consistent read or one atomic write.
+
+The statements are compiled into the same reads and actions as those of TransactGetItems and TransactWriteItems. `Steps`
+are generators, at whose `yield` a large request lets others run.
+"""
 
 from __future__ import annotations
 
@@ -168,6 +172,7 @@ def _plan_writes(
     raise_invalid(len(statements), invalid)
     token = body.get("ClientRequestToken")
     sent = body["TransactStatements"]
+    # The statements are hashed, to match a retry to its token. Large ones are first encoded one by one, with pauses.
     if context.is_large:
         sent = yield from encoded_each(sent, orjson.OPT_SORT_KEYS)
     # Tokens of this operation are not those of TransactWriteItems.
@@ -206,7 +211,10 @@ def _with_duplicates(error: ApiError, writes: dict[int, StatementWrite]) -> ApiE
 
 
 def _sort_out(index: int, error: ApiError, invalid: Invalid) -> None:
-    """An invalid statement rejects the request; values that do not fit the table cancel the transaction."""
+    """Raise a statement's error, or record it in `invalid`.
+
+    An invalid statement rejects the request; values that do not fit the table cancel the transaction.
+    """
     if error.reason is Reason.INVALID_STATEMENT:
         raise _of_statement(index, error.message)
     invalid[index] = error

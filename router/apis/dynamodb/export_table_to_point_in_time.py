@@ -34,11 +34,13 @@ def plan(body: dict[str, Any], context: RequestContext) -> Plan:
 
     async def run() -> bytes:
         request = await with_defaults(body, context, ExportFormat="DYNAMODB_JSON", S3SseAlgorithm="AES256")
+        # A retry finds the job that its client token has started.
         job = await earlier_job(EXPORT, request, context)
         if job is None:
             table = await look_up(name, context)
             if table is None or table.status == "CREATING":
                 raise ApiError("TableNotFoundException", f"Table not found: {body['TableArn']}")
+            # A strongly consistent global table must first have the writes that other regions have acknowledged.
             await catch_up(context.catalog.check_key(table), context)
             source = await export_source(body, table, context)
             job = await start_job(EXPORT, request, table, context, _selection(body, table, context), source)
@@ -52,6 +54,7 @@ def plan(body: dict[str, Any], context: RequestContext) -> Plan:
 
 
 def _check_type(body: dict[str, Any]) -> None:
+    """Require an IncrementalExportSpecification with a start for an incremental export, and none for any other."""
     match body.get("ExportType"), body.get("IncrementalExportSpecification"):
         case "INCREMENTAL_EXPORT", None:
             problem = "Incremental Export Specification expected when export type is set as Incremental Export"

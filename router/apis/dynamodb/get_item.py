@@ -29,6 +29,7 @@ def plan(body: dict[str, Any], context: RequestContext) -> Plan:
         compiled = compile_request("GetItem", body)
         key = canonical_item(body["Key"])
     except ApiError as error:
+        # DynamoDB has two wordings of some validation errors, and this operation uses the newer.
         raise in_current_wording(error) from None
     consistent = body.get("ConsistentRead", False)
 
@@ -38,7 +39,9 @@ def plan(body: dict[str, Any], context: RequestContext) -> Plan:
         row = row_key(table.keys, table.attribute_types, key)
         get = storage_pb2.Get()
         get.key, get.consistent, get.projection = row, consistent, compiled.encoded_projection
+        # A read has no operation id (0), and any replica may answer it unless it is consistent.
         call = Call(table, row, get, 0, not consistent, context.request_id)
+        # Unless the client asks for consumed capacity, the node need not work out what the item's vectors cost.
         if table.vector_indexes:
             call.brief = is_brief(body)
         return Single(call, lambda reply: _body(reply, body, table))
@@ -47,6 +50,7 @@ def plan(body: dict[str, Any], context: RequestContext) -> Plan:
 
 
 def _body(reply: storage_pb2.Reply, body: dict[str, Any], table: Table) -> bytes:
+    """Return the response. The node sends the item as JSON, or b"" if there is none."""
     if reply.HasField("failure"):
         raise error_of(reply.failure)
     item = reply.item.item

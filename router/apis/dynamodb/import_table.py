@@ -24,10 +24,12 @@ def plan(body: dict[str, Any], context: RequestContext) -> Plan:
         raise validation(
             f"Invalid Request: Unsupported InputFormatOptions for the given input format: {body['InputFormat']}."
         )
+    # `loading` keeps the new table closed to clients until the background job has filled it.
     table = msgspec.structs.replace(table_of(body["TableCreationParameters"], context), loading="import")
 
     async def run() -> bytes:
         request = await with_defaults(body, context, InputCompressionType="NONE")
+        # A retry finds the job that its client token has started. While that runs, the name is no conflict.
         job = await earlier_job(IMPORT, request, context)
         if job is None or not job.running:
             existing = context.catalog.topology.table_named(table.name)
@@ -44,7 +46,10 @@ def plan(body: dict[str, Any], context: RequestContext) -> Plan:
 
 
 def _identity(request: dict[str, Any]) -> dict[str, Any]:
-    """DynamoDB ignores the key prefix when it compares two requests with one token."""
+    """Return what must be equal in a retry.
+
+    DynamoDB ignores the key prefix when it compares two requests with one token.
+    """
     return {**request, "S3BucketSource": request["S3BucketSource"]["S3Bucket"]}
 
 

@@ -52,6 +52,7 @@ def plan(body: dict[str, Any], context: RequestContext) -> Plan:
 
 
 def _position(backup_id: str) -> tuple[str, str]:
+    """Return a backup's sort key. The last part of its id begins with its creation time, and "" sorts first."""
     return backup_id.rpartition("/")[2], backup_id
 
 
@@ -64,6 +65,7 @@ def _bound(body: dict[str, Any], member: str, default: float) -> float:
 
 
 def _start(arn: str, table: str, context: RequestContext) -> str:
+    """Check the ExclusiveStartBackupArn, and return the backup's id in it. `table` is "" if all tables are listed."""
     parts = BACKUP_ARN.fullmatch(arn)
     if parts is None:
         problem = "is not a valid backup arn"

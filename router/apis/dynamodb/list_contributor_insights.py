@@ -30,6 +30,7 @@ def plan(body: dict[str, Any], context: RequestContext) -> Plan:
         found = {
             f"{table.name}/{index.name if index else ''}": summary(table, index, now)
             for table in tables
+            # None stands for the table itself.
             for index in (None, *table.global_indexes)
             if status_of(table, index, now) != "DISABLED"
         }

@@ -18,6 +18,7 @@ def plan(body: dict[str, Any], context: RequestContext) -> Plan:
     name = name_in_arn(body["TableArn"], context) if "TableArn" in body else ""
 
     async def run() -> bytes:
+        # A job's `subject` is its table's name.
         jobs = [job for job in await jobs_of(IMPORT, context) if name in ("", job.subject)]
         return orjson.dumps(page_of(jobs, body, "ImportSummaryList", import_summary))
 

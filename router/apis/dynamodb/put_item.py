@@ -63,6 +63,7 @@ def _plan(body: dict[str, Any], context: RequestContext) -> Plan:
             put.key, put.item, put.size, put.return_old = key, dump(item), size, return_old
             if condition is not None:
                 put.condition.CopyFrom(condition)
+        # By the operation id and the tag, the partition recognizes a retry. A brief reply omits the costs of indexes.
         call = Call(
             table,
             key,

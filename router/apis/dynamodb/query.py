@@ -1,4 +1,8 @@
-"""Query: the rows of one partition key, in the order of the sort key."""
+"""Query: the rows of one partition key, in the order of the sort key.
+
+The key condition becomes a range of *row keys*, the encoded keys by which nodes order rows. The *target* is the table
+or index to read, and `target.rows` the table that stores its rows. Usually one call to one partition fills the page.
+"""
 
 from __future__ import annotations
 
@@ -54,6 +58,7 @@ def plan(body: dict[str, Any], context: RequestContext) -> Plan:
         target.complete(query)
         query.reverse = not body.get("ScanIndexForward", True)
         in_table = target.index is None
+        # The two flags: sort keys are unique, which holds only in a table; and there is one row, without a sort key.
         keys = QueryRange(start, end, query.reverse, in_table, in_table and not table.keys.range)
         query.limit = body.get("Limit", 0)
         query.max_bytes = PAGE_BYTES_MAX
@@ -74,6 +79,7 @@ def plan(body: dict[str, Any], context: RequestContext) -> Plan:
 def _body(reply: storage_pb2.Reply, body: dict[str, Any], target: ReadTarget, keys: QueryRange) -> bytes:
     if reply.HasField("failure"):
         raise error_of(reply.failure)
+    # The page needs no limit (0), since the node has applied it.
     page = Page(0)
     page.add(reply.query)
     page.end_in(keys)
@@ -83,7 +89,7 @@ def _body(reply: storage_pb2.Reply, body: dict[str, Any], target: ReadTarget, ke
 async def _across_partitions(
     context: RequestContext, query: storage_pb2.Query, body: dict[str, Any], target: ReadTarget, keys: QueryRange
 ) -> bytes:
-    """Answer for an item collection that a split has cut."""
+    """Read and return a page of a partition key whose rows a split has spread over several partitions."""
     page = Page(query.limit, brief=is_brief(body))
     await read_range(context, target.rows, query, page)
     page.end_in(keys)

@@ -1,4 +1,7 @@
-"""RestoreTableFromBackup."""
+"""RestoreTableFromBackup.
+
+A backup's `source` says where its data is in the archive, and is None until that has been recorded.
+"""
 
 from __future__ import annotations
 

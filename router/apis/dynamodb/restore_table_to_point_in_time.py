@@ -23,6 +23,7 @@ def plan(body: dict[str, Any], context: RequestContext) -> Plan:
     """Start a restore with the source table's current settings. An ARN may name another region."""
     name, time = _source_name(body, context), body.get("RestoreDateTime")
     arn = TABLE_ARN.fullmatch(body.get("SourceTableArn", ""))
+    # The source's region, or "" if it is this one.
     region = arn[1] if arn and arn[1] != context.region else ""
 
     async def run() -> bytes:
@@ -45,6 +46,7 @@ def plan(body: dict[str, Any], context: RequestContext) -> Plan:
 
 
 def _source_name(body: dict[str, Any], context: RequestContext) -> str:
+    """Return the SourceTableName, or the whole SourceTableArn after checking its account. Raises ApiError."""
     if ("SourceTableArn" in body) == ("SourceTableName" in body):
         raise validation("Invalid Request: Must provide exactly one of: sourceTableArn, sourceTableName")
     if "SourceTableName" in body:

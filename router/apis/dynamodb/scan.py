@@ -1,4 +1,8 @@
-"""Scan: the rows of a table, or of one segment of it, page by page."""
+"""Scan: the rows of a table, or of one segment of it, page by page.
+
+Rows are ordered by the hash of their partition key, and a segment is a range of those hashes. The *target* is the table
+or index to read, and `target.rows` the table that stores its rows.
+"""
 
 from __future__ import annotations
 
@@ -55,4 +59,5 @@ def plan(body: dict[str, Any], context: RequestContext) -> Plan:
     return with_table(context, body["TableName"], for_table)
 
 
+# In the router's queue, a Scan weighs at least as much as four small requests.
 SPEC = OperationSpec(plan, on_rows, "data", row_range, weight=Weight(minimum=4 * WEIGHT_MIN))

@@ -1,4 +1,8 @@
-"""SearchVectors: the rows of a vector index that are nearest to a vector, from all partitions that may have them."""
+"""SearchVectors: the rows of a vector index that are nearest to a vector, from all partitions that may have them.
+
+Each partition returns its nearest rows, and `BestHits` merges them. A partition whose reply was cut short leaves a
+*remainder*, which is read as long as it may hold a better row.
+"""
 
 from __future__ import annotations
 
@@ -56,9 +60,11 @@ def plan(body: dict[str, Any], context: RequestContext) -> Plan:
             )
         wanted = resolve_search_condition(compiled.key_condition, compiled.values, index, table.attribute_types)
         keys = ALL_KEYS
+        # An index with a partition key is searched only under that key's hash.
         if index.keys.hash:
             hashed = index_partition_hash(index.keys, wanted)
             keys = KeyRange.of_hashes(hashed, hashed)
+        # The other conditions go to the nodes as hashes of their values, by position in the index's search schema.
         filters = {
             space.schema.index(name): filter_hash(value)
             for name, value in wanted.items()
@@ -74,6 +80,7 @@ def plan(body: dict[str, Any], context: RequestContext) -> Plan:
             query = storage_pb2.Query(search=search, projection=compiled.encoded_projection)
             await _ask(context, rows, query, keys, nearest)
             while (remainder := nearest.next_remainder()) is not None:
+                # The first round has passed throttling, so later ones are charged but never throttled.
                 query.admitted = True
                 query.search.after.distance, query.search.after.key = remainder.distance, remainder.key
                 await _ask(context, rows, query, remainder.keys, nearest)
@@ -85,7 +92,10 @@ def plan(body: dict[str, Any], context: RequestContext) -> Plan:
 
 
 def _searchable(table: Table, name: str) -> Index:
-    """DynamoDB's searches do not know a new index until its backfill begins (AWS's fidelity tests)."""
+    """Return the vector index of this name. Raises ApiError if it cannot be searched.
+
+    DynamoDB's searches do not know a new index until its backfill begins (AWS's fidelity tests).
+    """
     index = next((each for each in table.vector_indexes if each.name == name), None)
     if index is not None and index.status == "CREATING" and index.backfilling:
         raise validation(f"Cannot search backfilling vector index: {name}")

@@ -1,4 +1,7 @@
-"""StartBulkPutItems."""
+"""StartBulkPutItems: starts a background job that writes the items in a bucket's files to an existing table.
+
+A `StrictRule` is a restriction of DynamoDB that Trizone enforces only with the setting `strict`.
+"""
 
 from __future__ import annotations
 
@@ -33,6 +36,7 @@ def plan(body: dict[str, Any], context: RequestContext) -> Plan:
     async def run() -> bytes:
         request = await with_defaults(body, context, PerformanceTier="STANDARD")
         request["InputS3Configuration"] = {"InputCompressionType": "NONE", **body["InputS3Configuration"]}
+        # A retry finds the job that its client token has started, and must have the same parameters.
         job = await earlier_job(BULK_PUT, request, context)
         if job is None:
             table = await find_table(body["TableName"], context)

@@ -1,4 +1,8 @@
-"""TransactGetItems: up to 100 items of any tables, as they are at one moment."""
+"""TransactGetItems: up to 100 items of any tables, as they are at one moment.
+
+This file validates the request and builds the response; `read_together` takes the snapshot. `Steps` are generators,
+which a large request interrupts to let others run.
+"""
 
 from __future__ import annotations
 
@@ -75,6 +79,7 @@ def _get(member: dict[str, Any]) -> _Get:
 
 
 def _reads(gets: Sequence[_Get], tables: dict[str, Table]) -> list[Read]:
+    """Check each Get against its table, and return the reads. Errors are collected, to give each Get its reason."""
     reads: list[Read] = []
     invalid: Invalid = {}
     for index, get in enumerate(gets):

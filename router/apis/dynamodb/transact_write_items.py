@@ -1,4 +1,8 @@
-"""TransactWriteItems: up to 100 actions on items of any tables, all done or none."""
+"""TransactWriteItems: up to 100 actions on items of any tables, all done or none.
+
+This file validates the actions and builds their messages to storage nodes; `Coordinator` commits them. `Steps` are
+generators, at whose `yield` a large request lets others run.
+"""
 
 from __future__ import annotations
 
@@ -46,11 +50,15 @@ PAYLOAD_SIZE_MAX = 4 << 20
 """DynamoDB's bytes of what a request carries: items of puts, and keys and values of the rest."""
 
 _RESPONSE_OPTIONS = ("ReturnConsumedCapacity", "ReturnItemCollectionMetrics")
+# The operation by whose rules an action is validated. A condition check has the same parameters as a DeleteItem.
 _SINGLE = {"Put": "PutItem", "Update": "UpdateItem", "Delete": "DeleteItem", "ConditionCheck": "DeleteItem"}
 
 
 class _Action(msgspec.Struct):
-    """One action as it was sent: its kind, parameters, expressions, and item or key."""
+    """One action as it was sent: its kind, parameters, expressions, and item or key.
+
+    `size` counts towards `PAYLOAD_SIZE_MAX`: it is `item_size` plus the size of the expressions' values.
+    """
 
     kind: str
     parameters: dict[str, Any]
@@ -75,6 +83,7 @@ def _plan(body: dict[str, Any], context: RequestContext) -> Steps[Plan]:
         check_transactional(tables.values())
         members = yield from _members(actions, tables)
         sent = body["TransactItems"]
+        # The actions are hashed, to match a retry to its token. Large ones are first encoded one by one, with pauses.
         if context.is_large:
             sent = yield from encoded_each(sent, orjson.OPT_SORT_KEYS)
         identity = identity_of(context, body.get("ClientRequestToken"), payload_of(body, sent))
@@ -103,6 +112,7 @@ def payload_of(body: dict[str, Any], actions: object) -> object:
 
 def identity_of(context: RequestContext, token: str | None, payload: object) -> TransactionIdentity:
     """A transaction's idempotency key (account and token, or the request's own id) and its payload hash."""
+    # Without a token, use two operation ids: 64-bit hashes that all attempts of one SDK call share.
     source = (str(context.operation_id(1)), str(context.operation_id(2))) if token is None else (context.account, token)
     digest = blake2b(digest_size=16)
     for part in source:

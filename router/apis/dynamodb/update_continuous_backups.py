@@ -1,4 +1,8 @@
-"""UpdateContinuousBackups."""
+"""UpdateContinuousBackups.
+
+`recovery_days` is 0 while point-in-time recovery is off. The *archive* is the object store for backups, and a table's
+*window* is the period for which it can be restored from there.
+"""
 
 from __future__ import annotations
 
@@ -25,6 +29,7 @@ async def handle(body: dict[str, Any], context: RequestContext) -> dict[str, Any
             "it keeps no backups and cannot restore the table",
             changed.name,
         )
+    # Recovery is off, but the table is still being archived. Asking for its window makes the archiver notice that.
     if changed.archived and not changed.recovery_days:
         await context.catalog.archive.window(changed.id)  # the window ends now, even if it is enabled again at once
     return await describe_backups(changed, context)

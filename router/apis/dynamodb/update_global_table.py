@@ -51,6 +51,7 @@ def _changed(table: Table, updates: list[dict[str, Any]], context: RequestContex
                 raise ApiError(
                     "ReplicaNotFoundException", f"Global table {table.name} has no replica in region {region}"
                 )
+            # CUT_OFF ends the replication without deleting the region's table.
             table = without_replica(table, region, context.region, now, "CUT_OFF")
     return table
 

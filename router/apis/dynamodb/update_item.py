@@ -1,4 +1,7 @@
-"""UpdateItem: updates an item's attributes, or creates the item."""
+"""UpdateItem: updates an item's attributes, or creates the item.
+
+The plan is one call to the partition that owns the item's key, whose leader evaluates the condition and the update.
+"""
 
 from __future__ import annotations
 
@@ -28,6 +31,7 @@ def plan(body: dict[str, Any], context: RequestContext) -> Plan:
     try:
         return _plan(body, context)
     except ApiError as error:
+        # DynamoDB prefixes some texts with "1 validation error detected".
         raise in_envelope(error) from None
 
 
@@ -44,6 +48,7 @@ def _plan(body: dict[str, Any], context: RequestContext) -> Plan:
                 raise update_too_large()
         row = row_key(table.keys, table.attribute_types, key)
         update = wire_update(row, key, compiled, body)
+        # By the operation id and the tag, the partition recognizes a retry. A brief reply omits the costs of indexes.
         call = Call(
             table,
             row,

@@ -1,4 +1,9 @@
-"""UpdateTable."""
+"""UpdateTable.
+
+`changed_table` computes the new definition without storing it, so stacks use it for their dry runs too. A request of a
+CloudFormation stack has a `context.fixed_id`. A *strong* table is a global table with strong consistency, and only it
+has a `journal`. `table.region` is the local region of a global table.
+"""
 
 from __future__ import annotations
 
@@ -41,6 +46,7 @@ def plan(body: dict[str, Any], context: RequestContext) -> Plan:
     check_replica_updates(body.get("ReplicaUpdates") or [], context.region)
 
     async def run() -> bytes:
+        # The table as the last run of `change` saw it; that runs again after a conflict.
         before: list[Table] = []
         if removed := regions_in(body, "ReplicaUpdates", "Delete"):
             await check_unprotected(body["TableName"], removed, context)
@@ -83,12 +89,14 @@ def changed_table(table: Table, body: dict[str, Any], context: RequestContext) -
     now = context.clock.wall()
     before = table
     table = _with_billing(table, body, now)
+    # The table is passed twice, because the same function also sets the units of one of a table's indexes.
     table = with_requested_units(table, table, body)
     table = with_warm_throughput_kept(before, with_updated_indexes(table, body, now))
     table = without_orphaned_targets(table)
     changes: dict[str, Any] = {}
     if table.billing == "PAY_PER_REQUEST":
         changes["read_overrides"] = {}
+    # A region with its own read capacity keeps that override in step with the table's.
     elif table.region in table.read_overrides and "ProvisionedThroughput" in body:
         changes["read_overrides"] = table.read_overrides | {table.region: table.throughput.read}
     if "StreamSpecification" in body:
@@ -130,6 +138,7 @@ def _check_replica_rules(table: Table, body: dict[str, Any], rules: frozenset[St
 
 
 def _with_billing(table: Table, body: dict[str, Any], now: float) -> Table:
+    """Return the table with the requested billing mode and provisioned units. An on-demand maximum of -1 is none."""
     billing, wanted = body.get("BillingMode", table.billing), body.get("ProvisionedThroughput")
     checks.check_on_demand_without_units(billing, wanted)
     if body.get("BillingMode") == "PROVISIONED" and not wanted:

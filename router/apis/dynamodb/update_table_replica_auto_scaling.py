@@ -1,4 +1,8 @@
-"""UpdateTableReplicaAutoScaling. Write settings hold in all regions, read settings in one."""
+"""UpdateTableReplicaAutoScaling. Write settings hold in all regions, read settings in one.
+
+A *dimension* is the read or write capacity of the table (index "") or of a global index. Its *target* has the bounds
+and the policy by which it scales.
+"""
 
 from __future__ import annotations
 
@@ -43,6 +47,7 @@ async def handle(body: dict[str, Any], context: RequestContext) -> dict[str, Any
 
 
 def _updates(body: dict[str, Any]) -> Iterator[tuple[ScalingDimension, dict[str, Any] | None]]:
+    """Yield each dimension that the request could change, with its update or None."""
     yield ScalingDimension("Write"), body.get(_WRITE)
     for index in body.get("GlobalSecondaryIndexUpdates", ()):
         yield ScalingDimension("Write", _index_name(index)), index.get(_WRITE)
@@ -65,7 +70,10 @@ def _index_name(update: dict[str, Any]) -> str:
 
 
 def _check_role(update: dict[str, Any], context: RequestContext) -> None:
-    """DynamoDB registers the target under its replication role, which may pass only the service-linked role."""
+    """Refuse an AutoScalingRoleArn other than the service-linked role.
+
+    DynamoDB registers the target under its replication role, which may pass only the service-linked role.
+    """
     role = update.get("AutoScalingRoleArn")
     if role is None or role.endswith(f"/{ROLE}") or update.get("AutoScalingDisabled"):
         return
@@ -78,6 +86,7 @@ def _check_role(update: dict[str, Any], context: RequestContext) -> None:
 
 
 def _target(table: Table, dimension: ScalingDimension, update: dict[str, Any], now: float) -> ScalableTarget | None:
+    """Return the dimension's new target, or None if its auto scaling is to be disabled. Raises ApiError."""
     if dimension.direction == "Read" and not is_replica(table, dimension.region):
         raise _failure("ResourceNotFoundException", table, f"There is no replica in region '{dimension.region}'.")
     if capacity_owner(table, dimension.index) is None:

@@ -38,6 +38,7 @@ async def handle(body: dict[str, Any], context: RequestContext) -> dict[str, Any
 def changed_table(table: Table, wanted: dict[str, Any], now: float) -> Table:
     """The table with another time to live; `now` in seconds since the epoch. Raises ApiError, in DynamoDB's words."""
     enabled, attribute, current = wanted["Enabled"], wanted["AttributeName"], table.ttl_attribute
+    # Only a strongly consistent global table has a journal.
     if enabled and table.journal is not None:
         raise validation(NO_TIME_TO_LIVE)
     if not enabled and not current:

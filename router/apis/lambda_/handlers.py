@@ -1,4 +1,7 @@
-"""Lambda's operations. All raise ApiError."""
+"""Implements Lambda's operations on event source mappings, which send a table's stream to a function.
+
+A mapping is a record in the catalog, and its progress is in an internal table. All operations raise ApiError.
+"""
 
 from __future__ import annotations
 
@@ -25,11 +28,17 @@ PAGE_MAX: Final = 100
 
 def spec_of(name: str) -> OperationSpec:
     """The operation with this name."""
+    # Trizone's own operations have no IAM action, and need that of another operation.
     actions = (JUDGED_AS[name],) if name in JUDGED_AS else ()
     return OperationSpec(partial(_plan, _HANDLERS[name]), on_mappings, actions=actions)
 
 
 def _plan(handler: Handler, body: Body, context: RequestContext) -> Plan:
+    """Return a plan that refreshes the catalog and then runs the handler.
+
+    A caller who is subject to policies was authorized by the catalog as it is now. So a mapping that is unknown now is
+    refused, even if the refresh would find it.
+    """
     if ("UUID" in body or "Resource" in body) and _is_under_policies(context):
         _named(body, context)  # the permissions come from this catalog, so a later one must not add the mapping
     return deferred(handler, refresh=True)(body, context)
@@ -117,6 +126,7 @@ async def _change_tags(body: Body, context: RequestContext) -> Body:
 
 
 async def _shown(page: list[EventSourceMapping], context: RequestContext, state: str = "") -> list[Body]:
+    """Describe the mappings. A `state` such as "Deleting" is shown in place of their own."""
     results, arns = await status.last_results(page, context), _arns(context)
     return [
         options.describe_mapping(mapping, arns, result, state) for mapping, result in zip(page, results, strict=True)
@@ -124,6 +134,7 @@ async def _shown(page: list[EventSourceMapping], context: RequestContext, state:
 
 
 def _named(body: Body, context: RequestContext) -> EventSourceMapping:
+    """Return the mapping that the request names by UUID or ARN. Raises ApiError if the catalog lacks it."""
     return mappings.existing(MAPPINGS.get(context.catalog.topology.records, options.named_uuid(body, _arns(context))))
 
 

@@ -16,13 +16,17 @@ from trizone.router.access.permissions import request_tags
 from trizone.router.core.access_request import AccessRequest
 
 FUNCTION_ARN: Final = "lambda:functionarn"
+# Trizone's own operations have no IAM action, and need the one given here.
 JUDGED_AS: Final = dict.fromkeys(
     ("GetEventSourceMappingStatus", "ListEventSourceMappingFailures"), "GetEventSourceMapping"
 )
 
 
 def on_mappings(action: str, body: Body, arns: Arns) -> Iterator[AccessRequest]:
-    """Creating and listing concern all mappings' ARNs, and the rest that of one."""
+    """Yield the permissions of an operation on event source mappings, which send a stream to a function.
+
+    Creating and listing are checked against the wildcard ARN of all mappings, and the rest against the mapping's own.
+    """
     name = action.removeprefix("lambda:")
     action = f"lambda:{JUDGED_AS.get(name, name)}"
     if name == "ListEventSourceMappings":
@@ -34,6 +38,7 @@ def on_mappings(action: str, body: Body, arns: Arns) -> Iterator[AccessRequest]:
     else:
         uuid = named_uuid(body, arns)
         if (mapping := MAPPINGS.get(arns.records, uuid)) is None:
+            # `is_known=False` has the guard refresh the catalog and ask again.
             yield AccessRequest(action, mapping_arn(uuid, arns), is_known=False)
             return
         yield _with_function(action, mapping_arn(uuid, arns), mapping.function_arn, body)._replace(
@@ -42,6 +47,7 @@ def on_mappings(action: str, body: Body, arns: Arns) -> Iterator[AccessRequest]:
         function = function_arn(body["FunctionName"], arns) if "FunctionName" in body else mapping.function_arn
         if function != mapping.function_arn:
             yield _with_function(action, mapping_arn(uuid, arns), function, body)._replace(tags=dict(mapping.tags))
+        # Another function, another filter, or enabling the mapping can each expose records.
         if function != mapping.function_arn or "FilterCriteria" in body or body.get("Enabled"):
             yield from _reading(mapping.stream_arn, arns)
 

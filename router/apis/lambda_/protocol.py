@@ -63,6 +63,7 @@ class LambdaProtocol:
     target_prefix = ""
 
     def resolve(self, request: HttpRequest) -> str | None:
+        """Return the operation for the method and path: "" for an unknown one of Lambda, and None for another API."""
         if request.method in (b"OPTIONS", b"HEAD") or not re.match(rb"/20\d\d-\d\d-\d\d/", request.target):
             return None
         path = request.target.decode("latin-1").partition("?")[0]
@@ -101,6 +102,7 @@ class LambdaProtocol:
 
 
 def _name(shape: OperationShape) -> str:
+    """Return the operation's name without its prefix "lambda:"."""
     return shape.operation.partition(":")[2]
 
 

@@ -84,7 +84,10 @@ _ONLY_FOR_STACKS: Final = ("UpdateEventSourceMapping", "StartingPosition")
 
 
 def check_members(shape: str, value: object) -> None:
-    """Raises ApiError for a member that would be ignored. Types are checked later."""
+    """Raise ApiError if `value` has a member, at any depth, that Trizone would otherwise silently ignore.
+
+    `shape` is the name of its entry in `SHAPES`. Types are checked later.
+    """
     entry = SHAPES[shape]
     if "member" in entry and isinstance(value, list):
         for each in value:
@@ -99,5 +102,5 @@ def check_members(shape: str, value: object) -> None:
 
 
 def _turns_off(value: object) -> bool:
-    """Terraform sends empty values for the options that it removes."""
+    """Return whether an option is empty. Terraform sends empty values for the options that it removes."""
     return all(each in (None, "", [], {}) for each in (value.values() if isinstance(value, dict) else [value]))

@@ -1,6 +1,8 @@
-"""The operations of Application Auto Scaling that change targets, policies, scheduled actions and tags.
+"""Implements Application Auto Scaling's changes to targets, policies, scheduled actions and tags.
 
-A target lives in its table. Once its resource is deleted, it lives in a record of `LEFT_TARGETS`.
+A *target* has the scaling settings of one *dimension*: the read or write capacity of a table or global index. It is
+stored in its table's catalog record, but outlives the table or index. It is then a *left* target, kept under the
+table's name in `LEFT_TARGETS`. A function that modifies a target returns None to delete it.
 """
 
 from __future__ import annotations
@@ -49,6 +51,7 @@ async def register_target(body: Body, context: RequestContext) -> Body:
 
     kind = "table or index" if dimension.index else "table"
     await _change(body, context, register, validation(f"DynamoDB {kind} does not exist: {resource}"))
+    # The target is in its table again, so delete the left copy.
     if left is not None:
         await _change_left(name, dimension, context, lambda _: None)
     return {"ScalableTargetARN": arn}
@@ -149,6 +152,7 @@ def _with_tags(target: ScalableTarget, tags: Mapping[str, str], arn: str) -> Sca
 async def _change_existing(
     body: Body, context: RequestContext, modify: _Modify, missing: ApiError | None = None
 ) -> None:
+    """Apply `modify` to the target that the request names, wherever it is. Raises `missing` if there is none."""
     missing = missing or _not_found("scalable target registered", body)
     name, dimension = _parse(body, context.region)
     if _left_target(name, dimension, context) and await _change_left(name, dimension, context, modify):
@@ -163,6 +167,7 @@ async def _change_existing(
 
 
 def _left_target(name: str, dimension: ScalingDimension, context: RequestContext) -> ScalableTarget | None:
+    """Return the left target of this dimension. None if there is none, or if the present table has its own."""
     topology = context.catalog.topology
     if (table := topology.table_named(name)) is not None and find_target(table, dimension):
         return None
@@ -170,7 +175,7 @@ def _left_target(name: str, dimension: ScalingDimension, context: RequestContext
 
 
 async def _change_left(name: str, dimension: ScalingDimension, context: RequestContext, modify: _Modify) -> bool:
-    """False if the target is gone from its record: a new table may just have taken it."""
+    """Apply `modify` to a left target. Return False if it is gone: a new table may just have taken it."""
     found = False
 
     def change(targets: tuple[ScalableTarget, ...] | None) -> tuple[ScalableTarget, ...] | None:
@@ -205,6 +210,7 @@ async def _change(
 
 
 def _parse(body: Body, region: str) -> tuple[str, ScalingDimension]:
+    """Return the table's name and the dimension that the request names. Only reads are scaled by region."""
     resource = names.RESOURCE_ID.fullmatch(body["ResourceId"])
     if resource is not None and body["ServiceNamespace"] == names.NAMESPACE:
         index = resource[2] or ""

@@ -1,4 +1,8 @@
-"""The operations of Application Auto Scaling that read: targets, policies, activities, schedules and tags."""
+"""The operations of Application Auto Scaling that read: targets, policies, activities, schedules and tags.
+
+A *target* has the scaling settings of the read or write capacity of a table or index. Each listing gives its entries
+sort keys that end in `RegisteredTarget.order`. A NextToken is the page's last key in base64.
+"""
 
 from __future__ import annotations
 
@@ -105,6 +109,7 @@ async def describe_activities(body: Body, context: RequestContext) -> Body:
     """DescribeScalingActivities, newest first."""
     records = context.catalog.topology.records
     found = {
+        # Subtracting the time makes newer activities sort first.
         f"{_END_OF_TIME_MS - int(activity.time * 1000)} {each.order}": (each, activity)
         for each in _selected(body, context)
         for activity in ACTIVITIES.get(records, activities_id(each.table, each.target.dimension)) or ()
@@ -125,6 +130,7 @@ async def describe_activities(body: Body, context: RequestContext) -> Body:
 
 
 def _describe_activity(activity: ScalingActivity, direction: str) -> Body:
+    """Describe an activity: the `run` of a scheduled action, or a change of capacity by a policy or a new bound."""
     if run := activity.run:
         bounds = {"min": run.minimum, "max": run.maximum}
         change = " and ".join(f"{bound} capacity to {units}" for bound, units in bounds.items() if units is not None)
@@ -180,7 +186,7 @@ async def list_tags(body: Body, context: RequestContext) -> Body:
 
 
 def target_by_arn(arn: str, context: RequestContext) -> RegisteredTarget:
-    """Raises `ResourceNotFoundException`."""
+    """Return the target of this ARN. Raises `ResourceNotFoundException`."""
     for each in _registered(context):
         if each.arn(context) == arn:
             return each
@@ -188,6 +194,7 @@ def target_by_arn(arn: str, context: RequestContext) -> RegisteredTarget:
 
 
 def _registered(context: RequestContext) -> Iterator[RegisteredTarget]:
+    """Yield this region's targets, including those that deleted tables and indexes have left (`LEFT_TARGETS`)."""
     topology = context.catalog.topology
     left = LEFT_TARGETS.all(topology.records)
     found = {(name, target.dimension): (0, target) for name, targets in left.items() for target in targets}
@@ -217,6 +224,7 @@ def _page(found: Mapping[str, object], body: Body) -> tuple[list[str], Body]:
 
 
 def _token_key(token: str) -> str:
+    """Decode a NextToken. Every valid key ends in a ScalableDimension, and so in "CapacityUnits"."""
     try:
         key = b64decode(token, validate=True).decode()
     except ValueError:

@@ -35,7 +35,10 @@ _HANDLERS = {
 
 
 def _permissions(action: str, body: Body, arns: Arns) -> Iterator[AccessRequest]:
-    """A target changes its table's capacity, so registering one also needs the permission to do that."""
+    """Yield the IAM permissions that a request needs.
+
+    A target changes its table's capacity, so registering one also needs the permission to do that.
+    """
     if action.startswith(f"{PREFIX}Describe"):
         yield AccessRequest(action, "*")
     elif "ResourceARN" in body:
@@ -48,12 +51,16 @@ def _permissions(action: str, body: Body, arns: Arns) -> Iterator[AccessRequest]
             yield _on_target(f"{PREFIX}TagResource", arn, details)
         resource = RESOURCE_ID.fullmatch(body["ResourceId"])
         if resource is not None and action == f"{PREFIX}RegisterScalableTarget":
+            # `resource[1]` is the table's name. A missing `EXPECTED` permission only causes a warning.
             yield AccessRequest("dynamodb:UpdateTable", arns.table(resource[1]), resource[1])
             yield AccessRequest("dynamodb:DescribeTable", arns.table(resource[1]), resource[1], need=Need.EXPECTED)
 
 
 def _on_target(action: str, arn: str, details: Details) -> AccessRequest:
-    """Return the action on a target. Finding its tags means a search of all tables, so that is a look-up."""
+    """Return the permission for an action on a target.
+
+    Finding the target's tags means a search of all tables. So that is left to `look_up`, for policies that need them.
+    """
     access = AccessRequest(action, arn, details=details)
 
     async def with_tags(context: RequestContext) -> list[AccessRequest]:

@@ -37,6 +37,7 @@ def plan(body: dict[str, Any], context: RequestContext) -> Plan:
             "KeySchema": key_schema(table.keys),
         }
         after, limit = body.get("ExclusiveStartShardId", ""), min(body.get("Limit", SHARDS_MAX), SHARDS_MAX)
+        # One shard more than the limit shows whether another page follows.
         shards = await list_shards(
             table,
             stream,
@@ -44,6 +45,7 @@ def plan(body: dict[str, Any], context: RequestContext) -> Plan:
             context,
             parent=wanted.get("ShardId", ""),
             after=after,
+            # Older streams lack `exact_ends`, and keep the higher ending numbers that their readers have seen.
             with_last=stream.exact_ends,
         )
         description["Shards"] = [_described(shard) for shard in shards[:limit]]
@@ -62,6 +64,7 @@ def _status(table: Table, stream: TableStream) -> str:
 
 def _described(shard: ListedShard) -> dict[str, Any]:
     numbers = {"StartingSequenceNumber": sequence_number(shard_start(shard.first))}
+    # `end` is 0 while the shard is open.
     if shard.end:
         numbers["EndingSequenceNumber"] = sequence_number(shard.last)
     return {"ShardId": shard.id, "SequenceNumberRange": numbers} | (

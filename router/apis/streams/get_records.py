@@ -32,11 +32,13 @@ def plan(body: dict[str, Any], context: RequestContext) -> Plan:
 
     async def run() -> bytes:
         table, stream = await find_stream(arn, context)
+        # The iterator was issued for another table of the same name.
         if table.id != iterator.table:
             raise resource_not_found(f"Requested resource not found: Stream: {arn} not found")
         context.catalog.check_key(table)
         shard, limit = (iterator.partition, iterator.shard), body.get("Limit", RECORDS_MAX)
         page = await read_shard(table, stream, shard, iterator.place, limit, context)
+        # The records at the iterator's position have expired.
         if page.trimmed:
             raise trimmed_data()
         records = [shown_record(record, stream, iterator.partition, context.region) for record in page.records]

@@ -1,4 +1,9 @@
-"""GetShardIterator."""
+"""GetShardIterator: asks the shard's partition for its bounds, and encodes the requested position in an iterator.
+
+The node's reply has positions in the partition's log. The shard's records lie above `first` and below `end`, which is 0
+while it is open. All acknowledged writes are at or below `applied`, and the records up to `trimmed` have expired. One
+position may have several records, which `number` counts.
+"""
 
 from __future__ import annotations
 
@@ -55,6 +60,7 @@ def plan(body: dict[str, Any], context: RequestContext) -> Plan:
         partition, shard = found
         read = storage_pb2.ReadStream(label=stream.label, shard=shard)
         if kind == "AT_TIMESTAMP":
+            # At least 1, because 0 would mean that no time is given.
             read.since_ms = int(min(max(1, body["Timestamp"] * 1000), TIME_MS_MAX))
         reply = await context.executor.call(Call.to(partition, table, read, request_id=context.request_id))
         if reply.stream.no_shard or lacks_stream(partition, stream, reply.stream):
@@ -84,6 +90,7 @@ def _place(body: dict[str, Any], reply: storage_pb2.StreamReply) -> RecordPositi
 
 def _at_sequence(sequence: str, reply: storage_pb2.StreamReply, *, after: bool) -> RecordPosition:
     place = place_of(sequence)
+    # The StartingSequenceNumber is below all records, so both "at" and "after" it mean the first record.
     if place == shard_start(reply.first):
         place, after = RecordPosition(reply.first + 1), False
     if place is None or not reply.first < place.position <= (reply.end or reply.applied + 1):

@@ -21,16 +21,19 @@ STREAMS_MAX = 100
 
 def plan(body: dict[str, Any], context: RequestContext) -> Plan:
     """List all streams that can be read, or those of one table name, in the order of `_place`."""
+    # The table's name and the stream's label.
     start = parse_stream_arn(body["ExclusiveStartStreamArn"])[2:] if "ExclusiveStartStreamArn" in body else None
 
     async def run() -> bytes:
         if "TableName" in body:
             names = {name := own_table_name(body["TableName"], context.region, context.account_id)}
+            # This only refreshes the catalog if the table is unknown.
             await look_up(name, context)
             topology = context.catalog.topology
         else:
             await context.catalog.refresh()
             topology = context.catalog.topology
+            # `remains` are deleted tables whose streams can still be read.
             names = {*topology.table_names(), *(each.deleted_name for each in topology.remains)}
         found = {
             _place(topology, name, stream.label): {
