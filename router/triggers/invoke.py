@@ -46,7 +46,7 @@ class InvokeSink:
         path = f"/2015-03-31/functions/{quote(batch.mapping.function_name, safe='')}/invocations"
         try:
             answer = await self._client.send("POST", path, _HEADERS, batch.event(), CALL_TIMEOUT_S)
-        # A call counts as an attempt only if it has exceeded a limit.
+        # A call counts as an attempt only if the server took too long, or sent too much (`past_limit`).
         except HttpError as error:
             # A proxy closes connections while its server is down, and that must not use up a batch's attempts.
             return Raised(str(error)) if error.past_limit else NotCalled(str(error))
