@@ -12,9 +12,11 @@ from trizone.dynamo.table import Table
 
 
 class Arns:
-    """Builds one region's ARNs from their parts, so that no alternative spelling bypasses a policy.
+    """A builder of one region's canonical ARNs, against which access policies are matched.
 
-    The `topology` has the resources that a request names only indirectly, such as a mapping's stream.
+    An ARN from a request is rebuilt from its parts, so that no alternative spelling bypasses a policy. `topology` is
+    the cluster's catalog. In its `records`, callers look up resources that a request names only indirectly, such as
+    the stream of an event source mapping.
     """
 
     def __init__(self, region: str, account_id: str, topology: Topology | None = None) -> None:

@@ -12,9 +12,10 @@ from trizone.dynamo.values import canonical_item, dump
 
 
 class BulkWrite(msgspec.Struct):
-    """A put of `item`, canonical JSON, or a delete if that is empty. `size` is in DynamoDB's bytes.
+    """One write of an import or copy: a put of `item` (canonical JSON), or a delete if `item` is empty.
 
-    A partition executes a write with the same `operation_id` once; 0 gets a random id.
+    `key` is the encoded primary key, and `size` the item's size by DynamoDB's rules. A partition applies each
+    `operation_id` only once, which makes retries safe. If it is 0, the write gets a random id.
     """
 
     key: bytes

@@ -46,7 +46,8 @@ _NOT_SENT: Final = "User action. Trizone sends nothing to the failure destinatio
 def function_arn(name: str, arns: Arns) -> str:
     """Return the canonical ARN for a function's name, partial ARN or ARN, keeping its version or alias."""
     parts = _FUNCTION.fullmatch(name)
-    if parts is None or re.match(r"function:[^$]", parts["name"]):  # a server would take that for a partial ARN
+    # Also refuse a function named "function" with an alias: a Lambda server would read "function:x" as the function x.
+    if parts is None or re.match(r"function:[^$]", parts["name"]):
         raise invalid_parameter("FunctionName must be a function's name or ARN, optionally with a version or alias.")
     # Functions are called by name, so an ARN of another account would be a second spelling that evades policies.
     if parts["region"] not in (None, arns.region) or parts["account"] not in (None, arns.account_id):
@@ -92,6 +93,8 @@ def new_mapping(body: Body, uuid: str, arns: Arns) -> EventSourceMapping:
         raise invalid_parameter(
             "Unsupported StartingPosition AT_TIMESTAMP. A DynamoDB stream starts at TRIM_HORIZON or LATEST."
         )
+    # `with_options` fills in the function's ARN. "Local" is Trizone's extension: routers leave such a mapping to a
+    # consumer in another process.
     mapping = EventSourceMapping(uuid, stream, "", body["StartingPosition"], local=body.get("Local", False))
     return with_tags(with_options(mapping, body, arns), body.get("Tags", {}))
 

@@ -64,7 +64,10 @@ def _item(table: str, request: dict[str, Any], *, writes: bool) -> RequestMember
 def equalities(
     condition: tree.Condition | None, values: Sequence[AttributeValue]
 ) -> Iterator[tuple[str, AttributeValue]]:
-    """Yield the name and value of each attribute that the condition requires to equal one value."""
+    """Yield the name and value of each attribute that the condition requires to equal one value.
+
+    The parsed condition refers to each value by its `slot`, an index into `values`.
+    """
     waiting = [condition]
     while waiting:
         node = waiting.pop()

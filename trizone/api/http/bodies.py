@@ -37,9 +37,9 @@ REASONS = {
 _HEAD = (
     b"HTTP/1.1 %d %b\r\n%bcontent-type: %b\r\nx-amzn-requestid: %b\r\nx-amz-crc32: %d\r\ncontent-length: %d\r\n%b\r\n"
 )
-_HEAD_WITHOUT_TYPE = _HEAD.replace(b"content-type: %b\r\n", b"%b")
+_HEAD_WITHOUT_TYPE = _HEAD.replace(b"content-type: %b\r\n", b"%b")  # takes the same arguments, with an empty type
 _CODING_LINE = b"content-encoding: %b\r\n"
-_NO_REQUEST_ID = "TRIZONE".ljust(52, "A")
+_NO_REQUEST_ID = "TRIZONE".ljust(52, "A")  # as long as a real request id
 
 
 def encode(answer: HttpResponse, request: Mapping[bytes, bytes], preamble: bytes, lines: bytes) -> tuple[bytes, bytes]:
@@ -102,6 +102,6 @@ def too_large() -> HttpResponse:
 
 def refusal(status: int, message: str, type_: str = "SerializationException") -> HttpResponse:
     """Return an error response in DynamoDB's format, for a request that is rejected before it gets a request id."""
-    name = "Message" if type_ == "SerializationException" else "message"
+    name = "Message" if type_ == "SerializationException" else "message"  # as DynamoDB spells it
     body = b'{"__type":"com.amazon.coral.service#%b","%b":"%b"}' % (type_.encode(), name.encode(), message.encode())
     return HttpResponse(status, body, _NO_REQUEST_ID)

@@ -21,8 +21,8 @@ SIZE_CLASSES: Final = (256 << 10, 1 << 20, 4 << 20)
 """The boundaries between size classes. Each has its own queue and budget, so larger bodies never block smaller ones."""
 ARRIVING_SECONDS = 0.5
 ARRIVED_SECONDS = 3.0
-"""How long a body keeps its room while it arrives, and then until its request starts. After that its client is slow or
-its table stuck, and others must not wait for it.
+"""How long after its grant a reservation lapses: the first limit while the body is arriving, the second once it is
+complete and waits for its request to start. The request goes on, but a slow client or table no longer holds up others.
 """
 PASS_AFTER_SECONDS: Final = 2.0
 """Once a body has waited this long, one new body at a time passes the queue. The clients of the old ones may have gone,

@@ -42,6 +42,7 @@ def accepted_coding(accept_encoding: bytes) -> bytes | None:
     weights = {offer[1]: float(offer[2] or 1) for offer in offers if offer}
     default = weights.get(b"*", 0.0)
     listed = [coding for coding in weights if coding in (b"gzip", b"deflate")]
+    # `max` takes the first of equals, so the client's order comes before the codings that only "*" may cover.
     best = max((*listed, b"gzip", b"deflate", b"identity"), key=lambda coding: weights.get(coding, default))
     return best if best != b"identity" and weights.get(best, default) else None
 
@@ -90,7 +91,7 @@ def _inflated(body: bytes, window: int | None, size_max: int) -> Steps[bytes | N
     for _ in range(GZIP_MEMBERS_MAX):
         inflater = zlib.decompressobj(window)
         while not inflater.eof:
-            if parts:
+            if parts:  # pause before every slice but the first
                 yield
             if not pending:
                 pending = bytes(unread[:SLICE_BYTES])

@@ -65,7 +65,7 @@ class CrossOrigin:
         an allowed name. Other programs may use any host name.
         """
         headers = request.headers
-        if request.target.partition(b"?")[0] == b"/":
+        if request.target.partition(b"?")[0] == b"/":  # the health check and landing page, which show no data
             return True
         if headers.get(b"sec-fetch-site") == b"cross-site":
             return False
@@ -101,7 +101,8 @@ class CrossOrigin:
 def _may_be_browser(headers: Mapping[bytes, bytes]) -> bool:
     """Return whether the headers could come from a browser.
 
-    A page can change Accept-Language and User-Agent. It can neither remove the first nor set a Sec- header.
+    A hostile page cannot pass for another program: it can change User-Agent, but it can neither remove Accept-Language
+    nor set a Sec- header.
     """
     if b"sec-fetch-mode" in headers and b"sec-fetch-site" not in headers:
         return False  # Node's fetch; a browser sends both or neither

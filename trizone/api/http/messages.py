@@ -54,7 +54,7 @@ class HttpRequest(msgspec.Struct):
 def may_be_retry(headers: Mapping[bytes, bytes]) -> bool:
     """Return whether an SDK may have sent this request before. SDKs number their attempts in `amz-sdk-request`."""
     attempt = headers.get(b"amz-sdk-request")
-    if attempt is None:
+    if attempt is None:  # an SDK that does not number its attempts may be on any of them
         return b"amz-sdk-invocation-id" in headers
     return b"attempt=1" not in attempt.replace(b" ", b"").split(b";")
 

@@ -62,8 +62,8 @@ class HttpServer:
         self.limits = limits or Limits()
         self.cross_origin = cross_origin or CrossOrigin()
         self.abandon = abandon
-        self.intake = BodyIntake(bodies_max, wait_seconds)
-        self.replies = replies or UnsentReplies()
+        self.intake = BodyIntake(bodies_max, wait_seconds)  # bounds the memory of the request bodies that are arriving
+        self.replies = replies or UnsentReplies()  # bounds that of the responses that clients have not read yet
         self.large_buffer = memoryview(bytearray(LARGE_READ_BYTES))
         self.small_buffer = self.large_buffer[:SMALL_READ_BYTES]
         self.headers_max = headers_max
@@ -94,7 +94,8 @@ class HttpServer:
     def tick(self, stalled_s: float = 0.0) -> None:
         """Check all connections for timeouts and update the Date header.
 
-        For `stalled_s` since the last tick the router could not read, so that time counts against no sender.
+        `stalled_s` is how long the event loop was blocked since the last tick. No socket was read meanwhile, so that
+        time does not count towards the clients' timeouts.
         """
         now = self.clock.boottime()
         self._stalled_s += stalled_s
@@ -104,7 +105,7 @@ class HttpServer:
         date = formatdate(self.clock.signing_time(), usegmt=True).encode()
         self.preamble = b"server: Trizone\r\ndate: " + date + b"\r\n"
         for connection in list(self._connections):
-            connection.look(self.now, self._request_seconds, self._idle_seconds)
+            connection.look(self.now, self._request_seconds, self._idle_seconds)  # aborts it after a timeout
 
     async def close(self, seconds: float) -> None:
         """Wait up to `seconds` for requests in flight, then close all connections."""

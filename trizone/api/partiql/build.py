@@ -81,7 +81,7 @@ class _Builder(Transformer_NonRecursive[Token, Any]):
         _check_alias(alias)
         if limit is not None:
             raise validation(f"Unsupported clause: LIMIT at {token_position(limit.token)}")
-        projection, names, fault = projected or (None, (), "")
+        projection, names, fault = projected or (None, (), "")  # `projected` is None for SELECT *
         return statements.Select(_source(source), projection, names, where, order or (), fault)
 
     def insert(self, parts: _Children) -> statements.Insert:
@@ -116,6 +116,7 @@ class _Builder(Transformer_NonRecursive[Token, Any]):
         return statements.Delete(_source(source, write=True), where, returning)
 
     def exists(self, parts: _Children) -> statements.Exists:
+        """Build EXISTS(...) from the keyword's token and the SELECT inside."""
         if parts[1].projection_fault:
             raise validation(parts[1].projection_fault)
         return statements.Exists(parts[1])
@@ -173,6 +174,7 @@ class _Builder(Transformer_NonRecursive[Token, Any]):
         return tuple(parts)
 
     def assignment(self, parts: _Children) -> tree.Action:
+        """Build a SET action from its target, the `=` token and the value."""
         if "" in parts[0].path.steps:  # no item may get such a name
             raise validation(_EMPTY_NAME)
         return self._updates.assignment(parts[0], parts[2])
@@ -299,7 +301,7 @@ class _Builder(Transformer_NonRecursive[Token, Any]):
     def path(self, parts: _Children) -> Attribute:
         steps = [part for part in parts if not isinstance(part, Token) or part.type != "OPEN_LIST"]
         path = tree.Path(tuple([_unquoted(step) if isinstance(step, Token) else step for step in steps]))
-        if "" in path.steps:
+        if "" in path.steps:  # record DynamoDB's error, which is raised only under the setting `strict`
             self._slots.refusals.setdefault(StrictRule.EMPTY_NAME, _EMPTY_NAME)
         return Attribute(path, parts[0])
 

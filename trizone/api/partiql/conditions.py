@@ -80,7 +80,7 @@ class Conditions:
 
     def condition(self, term: Term) -> tree.Condition:
         """Compile a term that must be a condition."""
-        if isinstance(term, Test):
+        if isinstance(term, Test):  # a condition that is already compiled, such as a comparison
             return term.condition
         if isinstance(term, FunctionCall):
             return self._call(term)

@@ -108,7 +108,7 @@ def _unsupported(token: Token, before: list[str], accepted: set[str], kinds: lis
         return ""
     if word == "distinct" and before == ["_SELECT"]:
         return "Unsupported token in expression: DISTINCT"
-    if word in _JOINS and "_WHERE" in accepted:
+    if word in _JOINS and "_WHERE" in accepted:  # directly after the table's name
         return _ONE_TABLE
     return f"Unsupported clause: {_CLAUSES[word]}" if word in _CLAUSES and _END in accepted else ""
 
@@ -153,7 +153,7 @@ def _tokens_before(found: UnexpectedToken) -> list[str]:
 def _detail(kind: str, before: list[str], accepted: set[str]) -> str:
     """Return the message for an unexpected token that no more specific rule explains."""
     last = before[-1] if before else ""
-    if not before or ("_SET" in accepted and _END not in accepted):
+    if not before or ("_SET" in accepted and _END not in accepted):  # no verb, or an update without SET or REMOVE
         return "Expected data manipulation"
     if last == "_DOT":
         return "Invalid path dot component"
@@ -161,7 +161,7 @@ def _detail(kind: str, before: list[str], accepted: set[str]) -> str:
         return "Expected identifier for simple path"
     if last == "_IS":
         return "Expected type name"
-    if "STRING" in accepted and "PARAMETER" in accepted:
+    if "STRING" in accepted and "PARAMETER" in accepted:  # a term was expected
         return _no_term(kind, last)
     if kind == _END and _END not in accepted:
         return "Unexpected term"

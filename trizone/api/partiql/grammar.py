@@ -184,7 +184,10 @@ def _parser(names: frozenset[str] = frozenset()) -> Lark:
 
 
 def read(text: str) -> tuple[Tree[Token], str]:
-    """Return the syntax tree of a statement, and DynamoDB's error if it uses one of `TOLERATED` as a name.
+    """Parse a statement, and return its syntax tree with a message that is usually empty.
+
+    Unlike DynamoDB, Trizone accepts the reserved words in `TOLERATED` as names. For such a statement the message is
+    DynamoDB's error, which the caller raises only under the setting `strict`.
 
     Raises ValidationException with DynamoDB's text.
     """
@@ -206,6 +209,7 @@ def _bare_expression(text: str, kinds: list[str]) -> ApiError | None:
     if not kinds or kinds[0] in _VERBS:
         return None
     try:
+        # The grammar starts only at statements, so try the text as the WHERE clause of a dummy one.
         select = _parser().parse(f"SELECT * FROM t WHERE {text}").children[0]
     except UnexpectedToken:
         return None

@@ -17,7 +17,7 @@ from trizone.dynamo.table import KeySchema
 from trizone.dynamo.values import AttributeValue
 
 _PRODUCT_MAX = 200
-"""Where the reads of an AND are cut off, to bound the work. DynamoDB refuses far fewer."""
+"""The most reads that are kept of an AND, to bound the work. A list this long already exceeds DynamoDB's limit."""
 
 
 class KeyRead(NamedTuple):
@@ -47,7 +47,8 @@ def _split(node: tree.Condition, values: Sequence[AttributeValue], keys: KeySche
         reads = [KeyRead()]
         reads_of_parts = (_split(each, values, keys) for each in parts_of(node, tree.And))
         for part in sorted(reads_of_parts, key=len):
-            part.sort(key=lambda read: bool(read.partition))  # so that the cut keeps a read without a partition key
+            # One read without a partition key forces a scan. Put those first, so that `_PRODUCT_MAX` cannot hide it.
+            part.sort(key=lambda read: bool(read.partition))
             reads = [_both(*pair, values) for pair in islice(product(reads, part), _PRODUCT_MAX)]
         return reads
     if isinstance(node, tree.Or):

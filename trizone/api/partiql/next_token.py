@@ -5,8 +5,9 @@ A SELECT's plan is a list of key *ranges* that are read in order. A scan counts 
 Layout, before base64: version (1 byte), fingerprint of the request (8), number of the range (2, little endian), the key
 attributes of the last row as canonical JSON (none: the range begins), and a checksum of all that (8).
 
-The version says which plan numbers the ranges: 1 is `plan_select`, and 2 is `plan_in_key_order`. A router continues in
-the token's plan, whatever its setting `strict`.
+Two planners divide a SELECT into ranges differently, so the version says whose numbering the token uses. 1 is the usual
+`plan_select`. 2 is `plan_in_key_order`, which imitates DynamoDB's order under the setting `strict`. A router continues
+with the token's planner, whatever its own setting.
 """
 
 from __future__ import annotations
@@ -73,7 +74,7 @@ def decode_token(token: str, request: bytes, ranges: int, reads: int = 0) -> Pos
     number = int.from_bytes(body[_RANGE_OFFSET:_KEY_OFFSET], "little")
     key = body[_KEY_OFFSET:]
     in_key_order = body[:1] == _KEY_ORDER_VERSION
-    range_count = reads if in_key_order else max(1, ranges)
+    range_count = reads if in_key_order else max(1, ranges)  # a scan's plan lists no ranges, but has the position 0
     if number >= range_count:
         raise validation("NextToken does not match request")
     return Position(number, _key(key) if key else None, in_key_order)

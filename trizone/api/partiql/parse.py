@@ -54,7 +54,7 @@ class Parsed(msgspec.Struct, frozen=True, eq=False):
 
         Raises ValidationException, or SerializationException for parameters that are no attribute values.
         """
-        # As an item's attribute, a value that is already canonical is checked in C.
+        # Wrap each parameter in a dummy item, because `canonical_item` has a fast path in C for canonical values.
         given = [canonical_item({"?": parameter})["?"] for parameter in parameters or ()]
         if len(given) != self.parameter_count:
             raise validation("Number of parameters in request and statement don't match.")

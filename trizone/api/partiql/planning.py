@@ -25,7 +25,7 @@ class ReadPlan(msgspec.Struct, frozen=True):
     """The rows that a SELECT evaluates.
 
     `ranges` are key conditions, one partition key each, read in order; a scan has none. Rows must also match `filter`.
-    `keyed_filter`: the filter is the remainder after extracting a key condition, rather than containing it.
+    With `keyed_filter`, the filter is the WHERE clause without its key conditions. Otherwise it is the whole clause.
     """
 
     ranges: tuple[tree.Condition, ...] = ()
@@ -119,7 +119,7 @@ def _range(rest: list[tree.Condition], keys: KeySchema) -> tuple[tree.Condition,
     taken: list[tree.Condition] = []
     for name in keys.range:
         found = next((node for node in rest if equated(node, name) is not None), None)
-        last = found is None
+        last = found is None  # without an equality on this attribute, later ones cannot narrow the range
         if found is None:
             found = next((node for node in rest if is_range_of(node, name)), None)
         if found is not None:
@@ -140,6 +140,7 @@ def _union(branches: Sequence[Branch], values: Sequence[AttributeValue], keys: K
     ranges = []
     for hashes, several in by_hash.values():
         _check_overlap(several, keys)
+        # If several branches share a partition key, read all its rows once, and leave the sort key to the filter.
         narrow = several[0].range if len(several) == 1 else ()
         ranges.append(conjunction_of([*_equalities(keys, hashes), *narrow]))
     return _conditions(ranges)

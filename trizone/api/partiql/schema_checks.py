@@ -35,7 +35,7 @@ def check_select(select: Select, table: Table) -> None:
 def check_key_types(key: Item, table: Table) -> None:
     """Check that the values that a WHERE clause gives to key attributes have the types of those attributes."""
     for name, value in key.items():
-        if table.attribute_types[name] not in value:
+        if table.attribute_types[name] not in value:  # a value's only key is its type, as in {"S": "a"}
             raise validation(f"Key attribute's data type should match its data type in table's schema: Key {name}")
 
 
@@ -55,7 +55,7 @@ def check_condition_types(key_condition: tree.Condition, values: Sequence[Attrib
 
 
 def check_key_paths(where: tree.Condition | None, keys: KeySchema, rules: AbstractSet[StrictRule]) -> None:
-    """Refuse a path into a key attribute, if that rule is in force."""
+    """Refuse a path into a key attribute, such as `pk.a`, if `rules` (the setting `strict`) ask to do as DynamoDB."""
     if StrictRule.PATH_INTO_KEY in rules:
         for leaf in reversed(tree.leaves_of(where)):
             if isinstance(leaf, tree.Path) and len(leaf.steps) > 1 and leaf.steps[0] in keys.attributes:
@@ -83,4 +83,4 @@ def selected_key(select: Select, values: Sequence[AttributeValue], keys: KeySche
         return None
     key_conditions = [each for each in (reads[0].partition, reads[0].sort) if each]
     found = item_key(conjunction_of(key_conditions), values, keys)
-    return None if found is None else found[0]
+    return None if found is None else found[0]  # `found` is the key and the remaining condition

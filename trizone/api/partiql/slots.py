@@ -40,7 +40,8 @@ class Slots:
 
     `templates` fill the slots, in order. `checks` run over the filled slots of each request.
 
-    `refusals` has DynamoDB's error for each strict rule that the statement breaks.
+    `refusals` has DynamoDB's error for each *strict rule* that the statement breaks: something that Trizone can run but
+    DynamoDB refuses. The error is raised later, and only if the setting `strict` has that rule.
     """
 
     def __init__(self) -> None:
@@ -69,7 +70,7 @@ class Slots:
             case Scalar(kind, content, _):
                 return values.Constant(_constant(kind, content, place))
             case Placeholder(index, token):
-                if in_bag or place != _ROOT:
+                if in_bag or place != _ROOT:  # DynamoDB allows no `?` inside a list, a map or a bag (PartiQL's set)
                     text = values.BAG_TYPES if in_bag else f"Unsupported data type: Parameter under key {place}"
                     self.refusals.setdefault(StrictRule.PARAMETER_IN_LITERAL, f"{text} at {token_position(token)}")
                 return values.Parameter(index)

@@ -26,7 +26,7 @@ class Spans:
         self._keys = keys
         self._bounds = bounds
         self._whole = bounds(key_condition)
-        self._partition_key = next(parts_of(key_condition, tree.And))
+        self._partition_key = next(parts_of(key_condition, tree.And))  # the planner puts its equality first
 
     def matching(self, condition: tree.Condition | None) -> list[Span]:
         """Return disjoint spans in ascending order that hold every row that meets the condition, and perhaps others."""

@@ -57,6 +57,7 @@ def plan_in_key_order(
     """Return a plan with one range for each read. They must have passed `check_reads`, or rows may repeat."""
     reverse = any(key.descending for key in select.order if key.attribute in keys.range)
     by_partition_key = next((key for key in select.order if key.attribute in keys.hash), OrderKey(keys.hash[0]))
+    # This sort orders the reads within each partition key. The stable sort by partition key below keeps that order.
     ranges = sorted(map(_key_condition, reads), key=bounds, reverse=reverse)
     where = select.where if any(read.has_filter for read in reads) else None
     return ReadPlan(sorted_by_partition_key(ranges, values, by_partition_key), where, reverse)

@@ -54,6 +54,7 @@ class Updates:
         if not bag and not isinstance(second, Placeholder):
             raise validation(not_a_set)
         value = self._slots.value(second)
+        # A parameter's type is known only for each request. A check returns its error message, or None.
         self._slots.checks.append(lambda values: None if types.type_of(values[value.slot]) in types.SETS else not_a_set)
         return tree.Add(path, value) if name == "SET_ADD" else tree.DeleteFrom(path, value)
 
@@ -62,7 +63,7 @@ class Updates:
         match term:
             case Attribute(path, _):
                 return checked(path)
-            case Sum(unary=True):
+            case Sum(unary=True):  # a `Sum` is any arithmetic operation; this one is a sign, as in -a
                 raise wrong_count(term.operator, 1)
             case Sum("+" | "-" as operator, left_term, right_term, _):
                 left, right = self._operand(left_term), self._operand(right_term)
@@ -73,7 +74,7 @@ class Updates:
                 raise validation(f"Unsupported operator in Update Expression. Operator: {term.operator}")
             case FunctionCall():
                 return self._call(term)
-            case Test() | MissingLiteral():
+            case Test() | MissingLiteral():  # a condition, or the word MISSING
                 raise malformed("Unexpected term")
         return self._slots.value(term)
 

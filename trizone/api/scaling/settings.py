@@ -70,7 +70,7 @@ def with_action(target: ScalableTarget, body: Mapping[str, Any], now: float) -> 
     """
     name = body["ScheduledActionName"]
     actions = {each.name: each for each in target.actions}
-    old = actions.get(name) or ScheduledAction(name, "", now)
+    old = actions.get(name) or ScheduledAction(name, "", now)  # a new action starts as one without a schedule
     bounds = body.get("ScalableTargetAction") or {"MinCapacity": old.minimum, "MaxCapacity": old.maximum}
     timing = {
         "schedule": body.get("Schedule", old.schedule),
@@ -94,7 +94,7 @@ def _check_action(action: ScheduledAction) -> None:
         raise validation("Schedule is required to create a scheduled action")
     if not bounds:
         raise validation("At least one of minimum capacity and maximum capacity should be provided.")
-    _check_bounds(bounds[0], bounds[-1])
+    _check_bounds(bounds[0], bounds[-1])  # a single bound is checked as both minimum and maximum
     times = [each for each in (action.start, action.end) if each is not None]
     if not all(0 <= each < END_OF_SCHEDULES for each in times):
         raise validation("StartTime and EndTime must be in the years 1970 to 2199")

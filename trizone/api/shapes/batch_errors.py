@@ -40,7 +40,7 @@ def check_batch(operation: str, tables: dict[str, Any] | None) -> None:
 
     Raises ValidationException if it has no tables, a bad table name, or too few or too many requests for a table.
     """
-    if tables is None:
+    if tables is None:  # the caller reports missing and null members, with the service model's other constraints
         return
     reads = operation == "BatchGetItem"
     if not tables:

@@ -116,6 +116,7 @@ def check_table_name(operation: str, name: str | None) -> None:
 def plain_name_constraints(name: str, shortest: int) -> list[str]:
     """Return the constraints that a table name fails: its pattern, then its length."""
     constraints = []
+    # Where one character would be enough, an empty name gets only the error about its length.
     if not _NAME.fullmatch(name) and (name or shortest > 1):
         constraints.append(f"Member must satisfy regular expression pattern: {rules.NAME_PATTERN}")
     if len(name) < shortest:

@@ -92,7 +92,7 @@ def _member_error(operation: str, body: dict[str, Any], errors: list[str]) -> Ap
         return validation(errors[0]) if members[0] == "returnConsumedCapacity" else constraints_failed(errors[:1])
     if operation == "SearchVectors" and "returnConsumedCapacity" in members:
         return validation(errors[members.index("returnConsumedCapacity")])
-    if members == ["select"]:  # checked after the expressions
+    if members == ["select"]:  # DynamoDB reports an invalid expression before an invalid Select
         try:
             compile_request(operation, body)
         except ApiError as error:

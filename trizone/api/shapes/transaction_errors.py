@@ -25,7 +25,7 @@ def check_transaction(operation: str, body: dict[str, Any], errors: list[str]) -
     Raises ValidationException for those failures and for `errors`, the messages of the model's failed constraints.
     """
     if not errors and _names_are_valid(body["TransactItems"]):
-        return
+        return  # the fast path for a valid request, which builds no messages
     for text in _CHECKED_FIRST:
         for error in errors:
             if text in error:

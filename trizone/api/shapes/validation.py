@@ -64,7 +64,7 @@ class OperationShape:
         self._model = model
         self.operation = operation
         self._shape = shape
-        self._names_table = names_table
+        self._names_table = names_table  # whether the request has a TableName, whose errors have their own wording
 
     def has_more_members(self, body: dict[str, Any], limit: int) -> bool:
         """Return whether the lists and maps of an unchecked request together have more than `limit` elements.
@@ -79,7 +79,7 @@ class OperationShape:
                 continue
             if entry["type"] == "structure" and isinstance(value, dict):
                 waiting += [(entry["members"][each], value[each]) for each in entry["members"] if each in value]
-            elif inner := entry.get("member", entry.get("value")):
+            elif inner := entry.get("member", entry.get("value")):  # the shape of a list's or a map's elements
                 limit -= len(value)
                 if limit < 0:
                     return True
@@ -89,7 +89,7 @@ class OperationShape:
 
     def validate(self, body: dict[str, Any]) -> None:
         """Check a request and drop null and unknown members, which DynamoDB ignores. Raises ApiError."""
-        if self._shape is None:
+        if self._shape is None:  # the operation takes no input
             return
         holds = self._shape.check(body)
         if self.operation in ITEM_OPERATIONS:
@@ -100,7 +100,7 @@ class OperationShape:
             check_table_name(self.operation, body.get("TableName"))
         elif self.operation in BATCH_OPERATIONS:
             check_batch(self.operation, body.get("RequestItems"))
-        elif self.operation in ACTION_KINDS:
+        elif self.operation in ACTION_KINDS:  # a transaction
             check_transaction(self.operation, body, [] if holds else _gathered(self._shape, body))
         if not holds:
             raise constraints_failed(_gathered(self._shape, body))
@@ -123,7 +123,7 @@ def compile_service(service: dict[str, Any], prefix: str = "") -> Mapping[str, O
     def compile_operation(operation: str) -> OperationShape:
         name = service["operations"][operation]
         members = service["shapes"][name]["members"] if name else {}
-        # GetShardIterator and similar operations name streams; global table operations name other resources.
+        # In the model, "TableArn" is the shape of a member that takes either a table's name or its ARN.
         names_table = members.get("TableName") == "TableArn"
         shape = compiler.shape(name) if name else None
         return OperationShape(prefix + operation, shape, names_table, service["shapes"])

@@ -2,8 +2,12 @@
 
 `planning` calls `adopted` for each table that is new in a template. Only a deployment that asks for it adopts any.
 
-A candidate has the template's `TableName`, or else a name that the stack would generate for the logical id. A restore
-from a backup without stacks leaves them, and so does a table that is created again outside its stack.
+A candidate has the template's `TableName`, or else a name that the stack would generate for the logical id. Such tables
+exist after a restore from a backup without stacks, or if somebody has created a stack's table again by hand.
+
+`site` is a snapshot of the cluster. `site.adoption` says which tables the caller `allows` to be adopted, which other
+stacks are the `owners` of tables, and which tables this stack has `retained`: given up without deleting them.
+In a stack's record of a table, `physical_id` is its name, `fixed_id` its TableId, and `definition` its properties.
 """
 
 from __future__ import annotations
@@ -32,14 +36,15 @@ def adopted(stack: Stack, new: StackResource, site: Site, *, is_replacement: boo
     a candidate with such a name that may not be adopted is an error, unless the stack has retained it on purpose.
     """
     is_named = "TableName" in new.definition
+    # A replacement with a generated name is meant to be a new table, so it adopts none.
     found = [] if is_replacement and not is_named else namesakes(stack, new, site)
-    lost = [each for each in found if each.name not in site.adoption.retained]
-    candidates = lost or found  # a table that was retained on purpose is the second choice
+    orphans = [each for each in found if each.name not in site.adoption.retained]
+    candidates = orphans or found  # a table that was retained on purpose is the second choice
     chosen = [each for each in candidates if site.adoption.allows(each)]
     if not chosen:
-        if lost and not is_named:
+        if orphans and not is_named:
             raise PropertyError(
-                f"The table {lost[0].name} exists outside this stack, and has a name that the stack generates for "
+                f"The table {orphans[0].name} exists outside this stack, and has a name that the stack generates for "
                 f"{new.logical_id}. {ADOPT} To get a new, empty table instead, give it a TableName."
             )
         return None
@@ -51,7 +56,11 @@ def adopted(stack: Stack, new: StackResource, site: Site, *, is_replacement: boo
 
 
 def namesakes(stack: Stack, new: StackResource, site: Site) -> list[Table]:
-    """Return the tables outside the stack whose names fit this new resource. Its former name rules out the others."""
+    """Return the tables outside the stack whose names fit this new resource.
+
+    Several may have a generated name that fits. If the stack has recorded one of those names for this logical id, only
+    that table is considered.
+    """
     names = [new.physical_id]
     if "TableName" not in new.definition:
         prefix = generated_prefix(site.stack_name, new.logical_id)
@@ -85,6 +94,8 @@ def adoption_record(new: StackResource, table: Table, site: Site) -> StackResour
         raise PropertyError(
             f"The table {table.name} cannot be adopted, because the template differs from it in {differing}.", differing
         )
+    # `before` is the definition that the update starts from. An update removes what only that one has, so cut it down
+    # to what the template mentions. Auto scaling is left out altogether, so that the template's is always applied.
     live = live_definition(table, [wanted], wanted.keys())
     before = _only(live, wanted.keys() - {"Scaling"})
     if stream := before.get("StreamSpecification"):

@@ -2,6 +2,9 @@
 
 A table may differ from its stack's record, because somebody has changed it or because it is being adopted. A rollback
 returns to this description, so it keeps what others have set.
+
+The `known` definitions are the stack's own for this table, oldest first. They decide which indexes, replicas and tags
+the stack manages.
 """
 
 from __future__ import annotations
@@ -82,18 +85,22 @@ def _of_owner(table: Table, owner: Table | Index) -> Definition:
     """Return the properties that both a table and its global indexes have."""
     units = {"ReadCapacityUnits": owner.throughput.read, "WriteCapacityUnits": owner.throughput.write}
     ceilings = {"MaxReadRequestUnits": owner.on_demand_read, "MaxWriteRequestUnits": owner.on_demand_write}
+    # An index is stored as a table of its own, whose id is `owner.table`.
     insights = table.insights.get(owner.table if isinstance(owner, Index) else owner.id)
     shown = {"Enabled": True, "Mode": insights.mode} if insights and insights.enabled else {}
     return {
         "ProvisionedThroughput": units if table.billing == "PROVISIONED" else {},
-        "OnDemandThroughput": {name: value for name, value in ceilings.items() if value > 0},
+        "OnDemandThroughput": {name: value for name, value in ceilings.items() if value > 0},  # -1: no maximum
         "WarmThroughput": {},  # it never falls, so there is nothing to return to
         "ContributorInsightsSpecification": shown,
     }
 
 
 def _scaling(table: Table, known: list[Definition]) -> Definition:
-    """Return those of a GlobalTable's scalable targets that exist. A definition cannot state one without a policy."""
+    """Return the present auto scaling settings, for those targets of the known definitions that still exist.
+
+    A definition needs a policy for each target, so a target that has lost its policy keeps the known one.
+    """
     found = {}
     for key, settings in _merged(each.get("Scaling", {}) for each in known).items():
         if (target := find_target(table, scaled_dimension(key))) is not None:

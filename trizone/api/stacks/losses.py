@@ -1,6 +1,9 @@
 """Lists the tables and replicas that a CloudFormation operation would delete: its *losses*. Pure.
 
 A caller can turn on the `ItemGuard`, so that nothing with items is deleted unless the caller has confirmed that loss.
+
+A `StackResource` is the stack's record of a resource: `physical_id` is a table's name, `fixed_id` its TableId,
+`definition` its properties, and `earlier` those that it is being updated from. `site` is a snapshot of the cluster.
 """
 
 from __future__ import annotations
@@ -55,7 +58,7 @@ class ItemGuard(NamedTuple):
     confirmed: frozenset[str]
 
     def covered(self, losses: Iterable[TableLoss]) -> list[TableLoss]:
-        """Return the losses that may happen only if they have no items."""
+        """Return the unconfirmed losses, which must be checked to have no items. There are none if the guard is off."""
         return [each for each in losses if self.is_on and each.key not in self.confirmed]
 
 

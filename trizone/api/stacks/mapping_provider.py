@@ -73,7 +73,8 @@ class MappingProvider(Provider):
             return True
         if old.definition["StartingPosition"] == new["StartingPosition"]:
             return False
-        # A new mapping at LATEST would differ from the old one only by lacking its waiting records.
+        # A changed StartingPosition needs a new mapping, except for a change to LATEST with the same function.
+        # Replacing that mapping would do nothing but lose the records that it has not delivered yet.
         return bool(new["StartingPosition"] != "LATEST" or old.definition["FunctionName"] != new["FunctionName"])
 
     def attribute(self, resource: StackResource, name: str, site: Site) -> str | None:
@@ -92,6 +93,7 @@ class MappingProvider(Provider):
         if (live := MAPPINGS.get(site.topology.records, resource.fixed_id)) is None:
             return None
         shown = live_options(resource, site)
+        # A rollback restores only the options that the update changes, and the tags that the stack manages.
         known = {key for each in (resource.definition, *resource.earlier) for key in each["Tags"]}
         tags = {key: value for key, value in live.tags if key in known}
         return resource.definition | {name: shown[name] for name in _touched(resource)} | {"Tags": tags}
@@ -162,7 +164,7 @@ def duplicates(resources: Iterable[StackResource], rewound: Container[str], site
     """Yield (logical id, other mapping) for each unsettled mapping that would share its stream and function.
 
     The other one is named by its logical id if it is unsettled too, and otherwise by its UUID. The mappings whose UUIDs
-    are in `rewound` do not count.
+    are in `rewound` do not count, because they are deleted before their replacements are created.
     """
     live = MAPPINGS.all(site.topology.records)
     pairs = {uuid: (each.stream_arn, each.function_arn) for uuid, each in live.items() if uuid not in rewound}

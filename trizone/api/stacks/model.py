@@ -35,8 +35,11 @@ INTERRUPTED: Final = "The operation was interrupted; run it again."
 class StackResource(msgspec.Struct, omit_defaults=True):
     """A resource that a stack has made, or was about to make. `fixed_id` proves that it is the stack's own.
 
-    `earlier` has the definitions that may still be in effect in part, the last complete one first. A resource
-    `is_adopting` until the deployment that adopts it has succeeded, and until then nothing deletes it.
+    `definition` is what the template wants. `earlier` is empty unless an update is unfinished. It then has the last
+    definition that was fully applied, followed by any that were applied in part.
+
+    To *adopt* is to take an existing resource into the stack instead of creating one. A resource `is_adopting` until
+    that deployment has succeeded, and until then nothing deletes it.
     """
 
     logical_id: str
@@ -204,7 +207,9 @@ class Stack(msgspec.Struct, omit_defaults=True):
 
 
 class ResourceChange(msgspec.Struct, omit_defaults=True):
-    """A line of a plan. `error` says why it must fail. `has_items` is None unless it is known for a deleted table.
+    """The planned change of one resource. If it cannot succeed, `error` says why, and `path` where in the template.
+
+    `has_items` says whether a table that it deletes has items, and is None if that is unknown or does not apply.
 
     `deleted_regions` are the other regions in which it deletes a replica. `adopted_id` is the fixed id of an existing
     resource that it adopts.
@@ -228,7 +233,8 @@ class ResourceChange(msgspec.Struct, omit_defaults=True):
 class StackPlan(msgspec.Struct, omit_defaults=True):
     """What a deployment would do. `skipped` has the types of the resources that Trizone lacks, by logical id.
 
-    `loss` is a sentence on the items that it may delete, and `at_risk` has the keys that confirm this.
+    `loss` describes the tables and replicas that it deletes, if any may have items. `at_risk` has the identifiers that
+    a caller sends to confirm those deletions.
     `irreversible` has a sentence for each change that no rollback can undo.
     """
 

@@ -7,6 +7,10 @@ resources' values.
 A resource has a *logical id*, its name in the template, and a *physical id*, such as a table's name. Its *definition*
 is the canonical form of its properties. A `Site` is the cluster at one moment. The ids of new resources derive from
 `seed`, so that the plan and its execution agree on them.
+
+`stack.replaced` has the old resources that a replacement has not deleted yet. To *adopt* a resource is to take an
+existing one into the stack. A resource `is_settled` once its creation or update is complete. A *mapping* or *trigger*
+is a Lambda event source mapping.
 """
 
 from __future__ import annotations
@@ -208,9 +212,11 @@ def export_conflict(
 def obsolete(stack: Stack, template: StackTemplate | None = None) -> list[tuple[StackResource, bool]]:
     """Return the resources to remove if only the template's stay, each with whether it is retained. Tables come last.
 
-    Without a template that is all of them. What an unfinished replacement has left is also retained by today's
-    UpdateReplacePolicy, or by its own DeletionPolicy if its logical id goes. So is a table whose adoption has not
-    succeeded.
+    Without a template that is all of them. A retained resource leaves the stack, but is not deleted.
+
+    One in `stack.replaced` is retained if its recorded UpdateReplacePolicy or the template's says so. If the template
+    no longer has its logical id, its DeletionPolicy takes the place of the latter. A table whose adoption has not
+    succeeded is always retained.
     """
     kept = {name: each.update_replace_policy for name, each in template.resources.items()} if template else {}
     replaced = []
@@ -220,7 +226,7 @@ def obsolete(stack: Stack, template: StackTemplate | None = None) -> list[tuple[
         replaced.append((resource, is_retained))
     removed = [(each, each.deletion_policy != "Delete") for name, each in stack.resources.items() if name not in kept]
     found = [(each, retains or each.is_adopting) for each, retains in (*replaced, *removed)]
-    found.reverse()
+    found.reverse()  # remove each resource before those that it depends on
     return sorted(found, key=lambda each: each[0].type in TABLE_TYPES)
 
 
@@ -264,7 +270,10 @@ class _Planner:
             self.plan.changes.append(change)
 
     def check_mappings(self) -> None:
-        """Refuse a second mapping of one stream and function now, because mappings are made late."""
+        """Set an error on each mapping that would duplicate another's stream and function.
+
+        A deployment creates mappings after steps that cannot be undone, so it would find the conflict too late.
+        """
         mappings = [each for each in self.resources.values() if each.type == kinds.MAPPING]
         rewound = [old for each in mappings if (old := rewound_mapping(self._stack, each, self._site))]
         self.plan.irreversible += [f"{each.logical_id}: The function gets all records again." for each in rewound]

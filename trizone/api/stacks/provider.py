@@ -3,6 +3,9 @@
 Providers are pure: they inspect a `Site`, a snapshot of the cluster, and yield the API requests that a deployment then
 sends. A *definition* is the canonical form of a resource's properties. A deployment runs in *stages* (`stages.py`), so
 that changes which cannot be undone come last.
+
+A `StackResource` is a stack's record of a resource. During an update, its `earlier` has the previous definitions,
+beginning with the last that was fully applied. To *adopt* a table is to take an existing one into the stack.
 """
 
 # ruff: noqa: ARG002 - the providers share one interface
@@ -78,6 +81,7 @@ class Site(NamedTuple):
     def local_tables(self, stack: Stack) -> LocalTables:
         """Return the function by which the stack's template learns of the cluster's tables."""
         own = {each.fixed_id for each in (*stack.resources.values(), *stack.replaced)}
+        # What is deployed already may go on referring to a table, even if that is foreign: not this stack's own.
         dependents = frozenset((*stack.resources, *(each.key for each in stack.outputs)))
 
         def find(name: str) -> LocalTable | None:
@@ -147,7 +151,7 @@ class Provider:
         return ()
 
     def observe(self, resource: StackResource, site: Site) -> Definition | None:
-        """Return the definition that undoes the changes which the resource is about to get. None if it is missing."""
+        """Return the resource's definition before the update, for a rollback to restore. None if it does not exist."""
         if not self.exists(resource, site):
             return None
         return resource.earlier[0] if resource.earlier else resource.definition

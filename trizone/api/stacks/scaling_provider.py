@@ -40,6 +40,7 @@ class TargetProvider(Provider):
         return "|".join(_identity(definition).values()), site.table_id(_table_name(definition))
 
     def exists(self, resource: StackResource, site: Site) -> bool:
+        # A target outlives its table. It then counts as missing, although `delete` still deregisters it.
         return bool(site.table_id(_table_name(resource.definition))) and _target(resource, site) is not None
 
     def replaces(self, old: StackResource, new: Definition) -> bool:
@@ -110,7 +111,7 @@ class PolicyProvider(Provider):
         return _identity(old.definition) != _identity(new) or old.definition["PolicyName"] != new["PolicyName"]
 
     def collides(self, old: Definition, new: Definition) -> bool:
-        return _identity(old) == _identity(new)
+        return _identity(old) == _identity(new)  # a target has only one policy, so the old one must be deleted first
 
     def observe(self, resource: StackResource, site: Site) -> Definition | None:
         live = _target(resource, site) if self.exists(resource, site) else None

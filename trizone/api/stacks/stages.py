@@ -2,6 +2,9 @@
 
 All resources pass a stage before any enters the next. The stages from `IRREVERSIBLE` on cannot be undone. Among them,
 those that only use up a limit come first, and those that destroy data come last.
+
+A `TableState` has a table as it is (`live`), its properties in the template (`wanted`), and those that it is being
+updated from (`resource.earlier`). So `any(requests.step(state))` asks whether that step has anything to change.
 """
 
 from __future__ import annotations
@@ -52,8 +55,9 @@ TABLE_STEPS: Final[dict[Stage, tuple[Callable[[TableState], Requests], ...]]] = 
     Stage.REPLICA_SETTINGS: (requests.settled_replicas, requests.auto_scaling),
     Stage.WARM_THROUGHPUT: (requests.warm_throughput,),
     Stage.TABLE_CLASS: (requests.table_class,),
+    # `new_replicas` comes again, because it does nothing while the stream has yet to change.
     Stage.STREAMS: (requests.stream, requests.new_stream_attachments, requests.new_replicas),
-    Stage.MAPPINGS: (),
+    Stage.MAPPINGS: (),  # only event source mappings act in this stage
     Stage.KINESIS: (requests.kinesis,),
     Stage.OLD_REPLICAS: (
         requests.old_replicas,

@@ -107,7 +107,7 @@ class StackStore:
         fields: Item = {"revision": {"S": revision}, **_encode_to_fit(stack, revision)}
         values: Item = {":known": {"S": stack.revision}, ":own": {"S": self._writer}, ":new": {"S": revision}}
         condition = "revision = :known OR revision BETWEEN :own AND :new"
-        if not stack.revision:
+        if not stack.revision:  # it has never been stored
             condition += " OR attribute_not_exists(revision)"
         is_saved = await self._stacks.put(_STACK + stack.name, fields, condition, values)
         if is_saved:

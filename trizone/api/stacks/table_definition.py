@@ -121,6 +121,7 @@ def _with_capacity(owner: dict[str, Any], region: str, scaling: dict[str, Any], 
         ceilings |= owner.pop(f"{way}OnDemandThroughputSettings", {})
         member = f"{way}ProvisionedThroughputSettings"
         settings = owner.pop(member, {})
+        # Errors point to where the template has the setting: for reads in a replica, for writes at the top.
         path = "Replicas" if place else member
         if bool(settings) != is_provisioned:
             rule = (

@@ -67,7 +67,9 @@ class TableProvider(Provider):
     def replaces(self, old: StackResource, new: Definition) -> bool:
         if definitions.needs_replacement(self._kind, old.definition, new):
             return True
-        for earlier in old.earlier:  # an interrupted update may be taken back, or run again
+        # The table stays, so what remains is to raise if AWS would refuse the update. An interrupted update may be
+        # taken back or run again, so it is enough that the change is allowed from any one of the definitions.
+        for earlier in old.earlier:
             with suppress(PropertyError):
                 definitions.check_update(earlier, new)
                 return False
@@ -87,7 +89,7 @@ class TableProvider(Provider):
         own = own_table(resource, site)
         new = site.dry_run("CreateTable", request, own)
         table = own or new
-        if table is new:
+        if table is new:  # the table is to be created, so its name must be free
             other = site.topology.table_named(name)
             if other is not None and other.status != "DELETING":
                 raise _taken(name)
@@ -95,7 +97,7 @@ class TableProvider(Provider):
         table = _simulated(resource, table, Stage.SETTINGS, site)
         warnings = list(_warnings(resource, site))
         before = self.observe(resource, site) if resource.earlier else None
-        if before is not None:
+        if before is not None:  # simulate the rollback too: the same stage, with the definitions swapped
             try:
                 _simulated(replace(resource, definition=before, earlier=[wanted]), table, Stage.SETTINGS, site)
             except (ApiError, PropertyError) as error:  # such as the limit on decreases of throughput
@@ -152,6 +154,7 @@ def _simulated(resource: StackResource, table: Table, stage: Stage, site: Site) 
     for step in TABLE_STEPS[stage]:
         if step is requests.settled_replicas:  # it only waits for other regions
             continue
+        # Pretend that all indexes have finished building, since an unfinished one would make requests fail.
         table = table.with_derived(replace(each, status="ACTIVE") for each in table.derived_indexes)
         for operation, request in step(_state(resource, table, site)):
             table = site.dry_run(operation, request, table) or table

@@ -6,6 +6,10 @@ definitions are those that the table is being updated from. An *owner* of settin
 Only a strongly consistent global table has a `journal`.
 
 Each step compares the definition with the table as it is now, so it can be repeated after an unknown outcome.
+Most also require that the update `touches` the property: as on AWS, a change made outside the stack otherwise stays.
+
+A definition's "Scaling" has the keys "direction/index/region". The index is empty for the table, and the region for
+writes. A definition has the key `MODE` only if the table is to be strongly consistent.
 """
 
 from __future__ import annotations
@@ -259,7 +263,10 @@ def stream(state: TableState) -> Requests:
 
 
 def first_stream(state: TableState) -> Requests:
-    """Enable a stream early if new replicas need it, because they may well fail."""
+    """Enable the stream ahead of its usual stage if replicas need it.
+
+    Creating a replica can fail, so that should happen while the deployment can still be rolled back.
+    """
     if state.live.stream is None and "Replicas" in state.wanted:
         yield from stream(state)
 

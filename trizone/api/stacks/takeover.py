@@ -1,9 +1,13 @@
 """Moves resources from a nested CloudFormation stack to another stack that declares them too. Pure.
 
-Release 0.3.0 skipped nested stacks and Amplify's tables, so its scripts deploy a parent and then the nested template.
+Trizone deploys a nested template as part of its parent's stack. Release 0.3.0 skipped nested stacks and Amplify's
+tables, so scripts written for it deploy the parent, and then the nested template as a second stack.
 The second deployment adopts what the parent has made for that template. Once all its steps have succeeded, the parent
 forgets those resources and exports, so at no time may both stacks delete one. From then on the parent skips them, as it
 does if the nested template was deployed first.
+
+`site` is a snapshot of the cluster, and `site.adoption.nested` has the result of `nested_parts` for other stacks. A
+resource's `physical_id` is its name, and its `fixed_id`, such as a TableId, tells it from a later one of that name.
 """
 
 from __future__ import annotations
@@ -24,6 +28,7 @@ from trizone.formats.templates.stack import StackScope, StackTemplate, TemplateE
 
 def nested_parts(stack: Stack, site: Site, exports: Mapping[str, str]) -> NestedParts | None:
     """Return what the stack has from nested templates and Amplify, or None if it has neither or cannot be resolved."""
+    # Avoid parsing if possible. What came from a nested template is marked with the key `kinds.PATH`.
     if not any(mark in stack.input.template for mark in (kinds.PATH, *kinds.AMPLIFY_TABLES)):
         return None
     scope = StackScope(stack.name, site.region, site.account_id, stack.id)
@@ -55,7 +60,7 @@ def taken_over(new: StackResource, provider: Provider, site: Site) -> StackResou
                 new,
                 physical_id=nested.physical_id,
                 fixed_id=nested.fixed_id,
-                earlier=[*nested.earlier, nested.definition],
+                earlier=[*nested.earlier, nested.definition],  # deployed as an update from the parent's version
                 is_created=True,
                 is_adopting=True,
             )

@@ -25,9 +25,10 @@ def stream_label(arn: str) -> str:
 
 
 def stream_owners(topology: Topology, name: str) -> Iterator[Table]:
-    """Yield the table of this name, and then the deleted ones that had it, newest first and under that name.
+    """Yield the table of this name, and then the deleted tables that had the name, newest first.
 
-    A deleted table stays in `topology.remains`, because its streams outlive it.
+    A deleted table stays in `topology.remains`, because its streams outlive it. It has no name there, so the yielded
+    copy gets its former name back.
     """
     if (table := topology.table_named(name)) is not None:
         yield table

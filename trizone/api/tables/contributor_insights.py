@@ -44,7 +44,7 @@ def with_insights(table: Table, body: dict[str, Any], now: float) -> Table:
     """Return the table after an UpdateContributorInsights request. Raises ApiError."""
     index = find_index(table, body.get("IndexName"))
     enable = body["ContributorInsightsAction"] == "ENABLE"
-    before = _setting(table, index) or Insights(False, "", 0)
+    before = _setting(table, index) or Insights(False, "", 0)  # never set: disabled, and without a mode
     if not enable and status_of(table, index, now) == "ENABLING":
         raise validation(
             "Table or Index is not in a valid state to update Key Access Insights: "

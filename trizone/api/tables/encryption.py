@@ -45,6 +45,7 @@ def changed_key(
     key = key_of(specification, region, account_id)
     if not key and not current:
         raise _invalid("Table is already encrypted by default")
+    # Only a request that spells out the current ARN is refused, and not one with an alias or id of the same key.
     if key and specification.get("KMSMasterKeyId") == current:
         raise _invalid(
             "Table is already encrypted with given KMSMasterKeyId. Use KMSMasterKeyId parameter if you want to change "

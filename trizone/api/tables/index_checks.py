@@ -96,10 +96,10 @@ def _check_global(indexes: list[dict[str, Any]], defined: Sequence[str], billing
 def check_global_keys(keys: list[dict[str, str]]) -> None:
     """Require up to four HASH elements, then up to four RANGE elements, with distinct names (DDB-TABLE-123)."""
     types = [element["KeyType"] for element in keys]
-    if types in (["HASH"], ["HASH", "RANGE"]) or types[0] != "HASH":
+    if types in (["HASH"], ["HASH", "RANGE"]) or types[0] != "HASH":  # these get the same errors as a table's key
         check_key_order(keys)
         return
-    if types != sorted(types):
+    if types != sorted(types):  # "HASH" sorts before "RANGE"
         raise validation(f"{INVALID}All HASH key attributes must precede RANGE key attributes in the KeySchema")
     for kind in ("HASH", "RANGE"):
         if types.count(kind) > GLOBAL_KEYS_MAX:
@@ -138,6 +138,7 @@ def _projected(index: Index) -> int:
     """Return how many attributes of the index count towards `PROJECTED_ATTRIBUTES_MAX`."""
     count = len(index.non_key_attributes)
     if index.vector:
+        # A vector index's search schema consists of its HASH attribute, if any, and its filters.
         filter_count = len(index.vector.schema) - len(index.keys.hash)
         count += 1 + filter_count
     return count
@@ -157,5 +158,6 @@ def check_units(table: Table, index: Index, wanted: Mapping[str, Any]) -> None:
     provisioned = "" if table.billing == "PAY_PER_REQUEST" else "the table BillingMode is PROVISIONED"
     ceilings = wanted.get("OnDemandThroughput") or {}
     check_on_demand_ceilings(ceilings, provisioned=provisioned, lowest=1, index=index.name)
+    # The index already has the requested warm units. Reset them, so that the request is compared with the defaults.
     with_default_warm_units = msgspec.structs.replace(index, warm_read=0, warm_write=0)
     check_initial_warm_throughput(wanted.get("WarmThroughput") or {}, table, with_default_warm_units)

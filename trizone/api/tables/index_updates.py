@@ -171,7 +171,7 @@ def _check_same_types(table: Table, index: Index, given: Mapping[str, ScalarType
     DynamoDB ignores the definitions that the index does not use, whatever their types (the Parity Suite, July 2026).
     """
     known = table.attribute_types
-    space = index.vector
+    space = index.vector  # its vector attribute and dimensions; None for a global index
     types = known | {name: given[name] for name in index.defined_attributes}
     for keys in (table.keys, *map(_defining_keys, table.indexes)):
         if any(types[name] != known[name] for name in keys.attributes):
@@ -257,7 +257,7 @@ def check_table_deletable(table: Table, topology: Topology, now: float) -> None:
     if table.status == "CREATING":
         return
     for index in table.vector_indexes:
-        job = JOBS.get(topology.records, index_job_id(index.table))
+        job = JOBS.get(topology.records, index_job_id(index.table))  # the background job that builds the index
         is_stuck = not index.backfilling and job is not None and abs(now - job.started) > ALLOCATION_S_MAX
         if index.status == "CREATING" and not is_stuck:
             raise resource_in_use(f"{_IN_USE}Cannot delete table while indexes are being created, updated, or deleted.")
@@ -329,6 +329,7 @@ def _with_billing(table: Table) -> Table:
         for index in table.global_indexes:
             if index.throughput == Throughput():
                 raise validation(f"{INVALID}ProvisionedThroughput must be specified for index: {index.name}")
+        # -1 means that there is no on-demand maximum.
         indexes = tuple(
             msgspec.structs.replace(index, on_demand_read=-1, on_demand_write=-1) for index in table.global_indexes
         )

@@ -3,6 +3,10 @@
 A global table has an *entry* (`RegionReplica`) for each region, including its own. A strongly consistent one also has a
 *journal*, the log through which all its regions write. That becomes its `ended_journal` when it ends.
 
+An entry is `RegionReplica(region, number, since, state, by)`. New ones pass 0 and leave the number to `with_entry`.
+`since` is when the region was added or removed, in milliseconds, and `by` is the region that received that request.
+`table.region` is the local region, and is empty unless the table is global.
+
 The region that receives the request records the change in its catalog, and its replicator carries it out. Messages
 follow DynamoDB in October 2026 (DDB-TABLE-223 and 307 in the findings of AWS's controller for Kubernetes) and public
 reports. All checks raise ApiError.
@@ -142,7 +146,7 @@ def with_replica(
     if needs_stream:
         table = _with_stream(table, now)
     table = with_inherited_targets(table, region, added)
-    if table.ended_journal is not None:  # its failure is no longer the latest
+    if table.ended_journal is not None:  # stop showing why an earlier attempt at strong consistency failed
         table = msgspec.structs.replace(table, ended_journal=msgspec.structs.replace(table.ended_journal, failure=""))
     table = made_global(table, region, int(now * 1000))
     if not table.global_version:
@@ -225,6 +229,7 @@ def with_shared_changes(before: Table, after: Table, now: float) -> Table:
     """Flag the table for replication if settings that all regions share have changed."""
     if not after.region or not before.region or not differ_in(before, after, Scope.SHARED):
         return after
+    # The timestamp must rise even if the clock has stepped back.
     return msgspec.structs.replace(after, settings_changed=max(int(now * 1000), before.settings_changed + 1))
 
 

@@ -39,7 +39,8 @@ def changed_streams(
 ) -> tuple[TableStream, ...]:
     """Return the table's streams after an UpdateTable with this StreamSpecification. Raises ApiError.
 
-    With `may_replace`, a stream of another view type ends in the same change, so that no write misses both.
+    With `may_replace`, an enabled stream of another view type is no error. It is disabled in the same change that
+    enables the new one, so that every write is in one of the two.
     """
     current = table.stream
     view = specification.get("StreamViewType")
@@ -71,12 +72,13 @@ def with_shard_format(table: Table, before: Table | None, topology: Topology) ->
     known = [each.label for each in before.streams] if before else []
     if stream is None or stream.label in known or not topology.enabled(Feature.CLOSING_SHARDS):
         return table
+    # `dated_shards` puts the time into shard ids. With `exact_ends`, a closed shard ends at its last record's number.
     new = msgspec.structs.replace(stream, dated_shards=True, exact_ends=topology.enabled(Feature.EXACT_SHARD_ENDS))
     return msgspec.structs.replace(table, streams=(*table.streams[:-1], new))
 
 
 def is_readable(stream: TableStream, now: float) -> bool:
-    """Return whether the stream may still have records."""
+    """Return whether the stream is enabled, or was disabled recently. `disabled` is that time, or 0 while enabled."""
     return not stream.disabled or now < stream.disabled + DISABLED_STREAM_SECONDS
 
 

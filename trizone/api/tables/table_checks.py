@@ -1,6 +1,8 @@
 """Validates the members that CreateTable and UpdateTable share, with DynamoDB's messages. All checks raise ApiError.
 
 The messages follow the Parity Suite and public reports of DynamoDB's responses.
+The Parity Suite is an external conformance suite. Ids such as DDB-TABLE-442 name behaviour that the findings of AWS's
+controller for Kubernetes record.
 """
 
 from __future__ import annotations
@@ -25,7 +27,7 @@ def not_supported(member: str) -> ApiError:
 
 
 def refuse(body: dict[str, Any], members: Iterable[str]) -> None:
-    """Refuse a request that asks for any of `members`."""
+    """Refuse a request that uses any of these unsupported members. An empty string counts, but an empty list not."""
     for member in members:
         if body.get(member) or body.get(member) == "":
             raise not_supported(member)
@@ -79,6 +81,7 @@ def check_on_demand_ceilings(ceilings: dict[str, int], *, provisioned: str, lowe
 def check_keys_are_defined(elements: KeySchemaElements, defined: Sequence[str]) -> None:
     """Check that every key attribute of the table is in `defined`, the names of the AttributeDefinitions."""
     names = [element["AttributeName"] for element in elements]
+    # DynamoDB has two messages for this mistake. The second, as for an index, is for a single key that is misnamed.
     if len(names) > len(defined) or (len(names) > 1 and not set(names) <= set(defined)):
         raise validation("Invalid KeySchema: Some index key attribute have no definition")
     check_index_keys_are_defined(names, defined)

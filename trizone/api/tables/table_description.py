@@ -78,7 +78,7 @@ def _status(table: Table) -> str:
     A table whose region is leaving shows DELETING, although it is deleted only after the other regions have been
     notified. A strongly consistent table shows UPDATING while its cross-region log (`journal`) is starting or ending.
     """
-    own = replica_of(table, table.region) if table.region else None
+    own = replica_of(table, table.region) if table.region else None  # only a global table has a `region`
     if own is not None and own.state in ("DELETING", "REMOVED"):
         return "DELETING"
     is_changing = table.status == "ACTIVE" and table.journal is not None and table.journal.state != "ACTIVE"
@@ -102,7 +102,7 @@ def describe_created(table: Table, region: str, account_id: str, now: float) -> 
 
 
 def _show_requested_warmth(created: Table | Index, shown: dict[str, Any]) -> None:
-    if created.warm_read or created.warm_write:
+    if created.warm_read or created.warm_write:  # both are 0 unless the request set them
         shown["WarmThroughput"]["Status"] = "UPDATING"
     else:
         del shown["WarmThroughput"]
@@ -130,7 +130,9 @@ def _optional(table: Table, arn: str) -> dict[str, Any]:
     if table.sse_key:
         shown["SSEDescription"] = {"Status": "ENABLED", "SSEType": "KMS", "KMSMasterKeyArn": table.sse_key}
         keys = table.encryption
-        if keys and table.region in table.replica_keys:  # auto-admin resolves this key later
+        # A replica's own KMS key is applied in the background. `keys.chosen` is the requested key that was last
+        # applied, and `keys.master` is the ARN to which that resolved.
+        if keys and table.region in table.replica_keys:
             is_settled = keys.chosen == table.sse_key
             shown["SSEDescription"] |= {"KMSMasterKeyArn": keys.master} if is_settled else {"Status": "UPDATING"}
     if table.stream is not None:

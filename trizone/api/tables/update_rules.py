@@ -113,6 +113,7 @@ def with_class(table: Table, wanted: str, now: float) -> Table:
     """Return the table with this class, which may change twice in 30 days. Naming the current one does not count."""
     if wanted == (table.table_class or "STANDARD"):
         return msgspec.structs.replace(table, table_class=wanted)
+    # This is the time of the change before the last, or 0. If it is in the window, a new change would be the third.
     if table.table_class_changed_before and is_recent(table.table_class_changed_before, now, CLASS_CHANGES_WINDOW_S):
         raise limit_exceeded("Subscriber limit exceeded: Updates to TableClass are limited to 2 times in 30 day(s).")
     return msgspec.structs.replace(

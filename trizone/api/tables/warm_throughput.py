@@ -44,6 +44,7 @@ def with_requested_units(owner: _Warm, table: Table, request: Mapping[str, Any])
     index = owner if isinstance(owner, Index) else None
     ceilings = request.get("OnDemandThroughput") or {}
     warm = request.get("WarmThroughput") or {}
+    # This text completes the error for maximums on a provisioned table. A maximum of -1 removes the limit.
     provisioned = "" if table.billing == "PAY_PER_REQUEST" else "the table BillingMode is PROVISIONED"
     check_on_demand_ceilings(ceilings, provisioned=provisioned, lowest=-1, index=index.name if index else "")
     check_throughput_bounds(warm, _CAPACITY)
@@ -63,7 +64,7 @@ def with_requested_units(owner: _Warm, table: Table, request: Mapping[str, Any])
 
 
 def _too_low(wanted: Mapping[str, int], table: Table, index: Index | None) -> list[tuple[str, str]]:
-    """Return each requested member that is below the present value, with what messages call the table or index."""
+    """Return (member, "table" or "index NAME") for each requested value that is below the present warm throughput."""
     place = "table" if index is None else f"index {index.name}"
     floors = zip(_CAPACITY, warm_units(table, index), strict=True)
     return [(member, place) for member, floor in floors if wanted.get(member, floor) < floor]
