@@ -45,6 +45,7 @@ def csv_rows(lines: Iterator[str], options: ReadOptions, findings: Findings) -> 
         start, lines = peek_lines(lines, HEADER_LINES_MAX)
         skipped, delimiter = _find_header(start, options)
         header = start[skipped] if start else ""
+        # A header such as "id, name", with a space after every delimiter, shows that the whole file is padded.
         if delimiter in header and header.count(delimiter) == header.count(delimiter + " "):
             padded = True
         lines = islice(lines, skipped, None)
@@ -54,9 +55,11 @@ def csv_rows(lines: Iterator[str], options: ReadOptions, findings: Findings) -> 
 
 def _find_header(lines: list[str], options: ReadOptions) -> tuple[int, str]:
     """Return the index of the first line that names all keys, and its delimiter. Raises FileError."""
+    # The candidates are the lines with content, except Excel's hint about the delimiter, such as "sep=;".
     filled = [at for at, line in enumerate(lines) if line.strip(DELIMITERS + "\r\n") and not line.startswith("sep=")]
     if not filled:
         return 0, options.delimiter or max(DELIMITERS, key="".join(lines).count)
+    # A signature has a `cause` if the text is recognised as another format, which cannot be imported.
     is_csv = not signature_of("".join(lines)[:START_BYTES].encode(errors="replace")).cause
     # The second pass ignores case. It would mistake the AWS CLI's text, which has the names in upper case, for CSV.
     passes = (True, False) if is_csv else (True,)
@@ -85,11 +88,11 @@ class _Lines:
     def __init__(self, lines: Iterator[str], skipped: int, padding: re.Pattern[str] | None) -> None:
         self._padding = padding
         self._lines = lines
-        self._unread: deque[str] = deque()
+        self._unread: deque[str] = deque()  # the lines that `rewind` has put back
         self._record: list[str] = []
         self._length = 0
         self._number = skipped + 1
-        self._failure = ""
+        self._failure = ""  # the error of the last failed record that had several lines
 
     def __iter__(self) -> _Lines:
         return self
@@ -100,7 +103,8 @@ class _Lines:
         if len(self._record) > VALUES_MAX:
             raise csv.Error("The record has more lines than an item of 400 KB can hold")
         if self._record and self._unread:
-            # The failed record was inside quotes here too. Following it again from each line takes quadratic time.
+            # A replayed line has left a quote open. The failed record was inside quotes here too, so reading on
+            # would repeat its error. Doing that from each of its lines would take quadratic time, so fail at once.
             raise csv.Error(self._failure)
         line = self._unread.popleft() if self._unread else next(self._lines)
         self._record.append(line)
@@ -125,7 +129,7 @@ class _Lines:
 def _records(lines: _Lines, delimiter: str, padded: bool, options: ReadOptions) -> Iterator[Record]:
     """Yield each record's line number and cells, or an error row, or None if it is blank."""
     reader = csv.reader(lines, delimiter=delimiter, skipinitialspace=padded, strict=True)
-    is_first = not options.header
+    is_first = not options.header  # whether the next record is the header, whose encoding `sheet_rows` checks
     while True:
         line = lines.begin_record()
         try:
@@ -135,13 +139,14 @@ def _records(lines: _Lines, delimiter: str, padded: bool, options: ReadOptions) 
         except csv.Error as error:
             lines.rewind(error)
             advice = " (quote the whole cell and double each quote in it; if only spaces follow a quote, add --trim)"
+            # For text that follows a closing quote, the csv module says "',' expected after '"'".
             advice = advice if options.lenient and "after" in str(error) else ""
             yield FileRow(line, error=f"The row is not valid CSV: {error}{advice}", malformed=True)
             continue
         text = "".join(cells)
         if not text.strip():
             yield None
-        elif len(cells) - cells.count("") > VALUES_MAX // 2:
+        elif len(cells) - cells.count("") > VALUES_MAX // 2:  # a filled cell adds both a name and a value to the item
             yield FileRow(line, error=TOO_MANY_VALUES, malformed=is_first)
         else:
             yield (line, cells) if is_first or is_decoded(text) else error_row(line, NotUtf8Error())

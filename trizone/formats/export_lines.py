@@ -83,11 +83,16 @@ def _value(value: AttributeValue) -> str:
             return _struct(content)
         case "L":
             return f"[{','.join(map(_value, content))}]"
+    # Only the sets SS, NS and BS are left. The first letter is the type of their members.
     return f"$dynamodb_{kind}::[{','.join(_value({kind[0]: member}) for member in content)}]"
 
 
 class RecordPage(NamedTuple):
-    """Records, and the position after them. `size` is in DynamoDB's bytes, and `fraction` the share read so far."""
+    """A batch of records that an export has read from its table.
+
+    `size` is their size by DynamoDB's rules. `position` is an opaque cursor from which reading resumes after them.
+    `fraction` is the share of the export that has been read so far.
+    """
 
     records: Records
     size: int

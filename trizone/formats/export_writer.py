@@ -38,7 +38,12 @@ RecordSource: TypeAlias = Callable[[bytes], AsyncIterator[RecordPage]]
 
 
 class ExportState(msgspec.Struct, frozen=True, omit_defaults=True):
-    """A checkpoint. `written`: all data files are complete. `published`: so are the manifests."""
+    """A checkpoint of an export.
+
+    `position` is where the source resumes. `fraction`, `items` and `size` measure the progress up to there.
+    `receipt` names the last complete data file's receipt, and is empty before the first.
+    `written` says that all data files are complete, and `published` that the manifests are too.
+    """
 
     position: bytes = b""
     fraction: float = 0.0
@@ -105,7 +110,7 @@ class ExportWriter:
         """Complete the export from a checkpoint. Raises ObjectStoreError and the errors of `source`."""
         if state.receipt and not state.published:
             try:
-                await self._files(state)
+                await self._files(state)  # find out now whether the earlier receipts can be read, and cache them
             except AccessDeniedError:  # a write-only bucket does not give the receipts back
                 state = ExportState()
         if not state.written:
@@ -160,7 +165,11 @@ class ExportWriter:
         return files[::-1]
 
     async def _delete_leftovers(self, files: list[DataFile] | None) -> None:
-        """Delete the receipts, and the files of interrupted workers: ImportTable reads the folder, not the manifest."""
+        """Delete the receipts, and the data files of interrupted workers that the manifest does not list.
+
+        ImportTable reads the whole folder, so it would import those files too. `files` is None if an earlier worker
+        wrote the manifest, which is then read back.
+        """
         kept = {file.key for file in files or data_files(await self._store.get(self._export.key(FILES)))}
         for prefix in (self._export.data_prefix, self._export.key(_RECEIPTS)):
             leftovers = [each.key async for each in self._store.list(prefix) if each.key not in kept]

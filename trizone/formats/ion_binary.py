@@ -80,14 +80,14 @@ class SymbolTable:
         self._bytes = 0
 
     def take(self, table: Mapping[str | None, Any]) -> None:
-        """Replace or extend the symbols. Raises ValueError and FileError."""
+        """Apply a symbol table from the file. An empty one resets the symbols. Raises ValueError and FileError."""
         imports = table.get("imports")
         symbols = table.get("symbols")
         if isinstance(imports, list):
             for each in imports:
                 if isinstance(each, Mapping) and each.get("name", "$ion") != "$ion":
                     raise ValueError(f"The shared symbol table {each['name']!r} is unknown")
-        if imports != TABLE:
+        if imports != TABLE:  # importing `TABLE` means appending to the current symbols
             self._symbols = list(_SYSTEM_SYMBOLS)
             self._bytes = 0
         added: list[str | None] = []
@@ -163,7 +163,7 @@ class _BinaryParser:
         self._values_max = values_max
         self._symbols = SymbolTable()
         self._data = b""
-        self._left = 0
+        self._left = 0  # what remains of `values_max` for the current top-level value
 
     def parse(self, data: bytes) -> Iterator[Any]:
         """Parse one top-level value. Yield `NO_VALUE` at each pause, and then the value."""
@@ -186,7 +186,7 @@ class _BinaryParser:
         """Parse the data into `container`, without recursion. Yield `NO_VALUE` at each pause."""
         at = 0
         end = len(self._data)  # where the current container ends
-        name = 0
+        name = 0  # in a struct, the symbol of the current field's name
         pause_at = _STEP_BYTES
         parents: list[tuple[Any, int]] = []
         while at < end or parents:
@@ -210,7 +210,7 @@ class _BinaryParser:
                 container[self._text(name)] = value
             else:
                 container.append(value)
-            if kind >= _LIST and start < at:
+            if kind >= _LIST and start < at:  # a container with content: descend into it
                 parents.append((container, end))
                 container = value
                 end = at
@@ -223,7 +223,7 @@ class _BinaryParser:
         if self._data[at] >> 4 == _ANNOTATED and end <= limit:
             names, at = self._annotations(start)
             start, inner_end = _extent(self._data, at)
-            if not names or inner_end != end or self._data[at] < _NULL:
+            if not names or inner_end != end or self._data[at] < _NULL:  # descriptors below 0x0F are padding
                 raise ValueError("an annotation is damaged")
         kind, size = divmod(self._data[at], 16)
         if end > limit or kind >= _ANNOTATED:
@@ -238,7 +238,7 @@ class _BinaryParser:
         if len(content) > _NUMBER_BYTES_MAX:
             raise FileError(NUMBER_TOO_LONG)
         if kind == _BOOL:
-            return (False, True)[size]
+            return (False, True)[size]  # the length code is the value; an invalid one raises IndexError
         if kind == _FLOAT:
             return struct.unpack(">f" if size == 4 else ">d", content)[0] if content else 0.0
         if kind == _DECIMAL:
@@ -256,7 +256,7 @@ class _BinaryParser:
     def _annotations(self, at: int) -> tuple[tuple[str | None, ...], int]:
         """Return the annotations at `at`, and the offset of the value that they annotate."""
         length, at = _unsigned(self._data, at)
-        self._spend(max(0, length - 3))  # a set's annotation does not count
+        self._spend(max(0, length - 3))  # three bytes are free, enough for the annotation that marks a set
         names = []
         end = at + length
         while at < end:

@@ -29,7 +29,7 @@ def marked(token: str) -> str:
 
 
 class MarkedSymbols:
-    """The symbols of one file."""
+    """The resolver of one file's symbols. In each top-level value, ids may expand to `values_max` characters in all."""
 
     def __init__(self, values_max: int) -> None:
         self._symbols = SymbolTable()
@@ -43,9 +43,10 @@ class MarkedSymbols:
         self._left = self._values_max
         names = self._annotations(value)
         if not names and isinstance(value, str) and value == MARK + VERSION:
-            self._symbols.take({})
+            self._symbols.take({})  # a version marker resets the symbol table
             return NO_VALUE
         is_table = names[:1] == (TABLE,) and value.ion_type is IonType.STRUCT
+        # Resolve in place, without recursion. The outer list lets the value itself be replaced like any member.
         top = [value]
         pending: list[Any] = [top]
         while pending:
@@ -59,7 +60,7 @@ class MarkedSymbols:
         if is_table:
             self._symbols.take(top[0] or {})
             return NO_VALUE
-        if isinstance(value, str) and value == MARK + _VERSION_ID:
+        if isinstance(value, str) and value == MARK + _VERSION_ID:  # written as an id, the marker resets nothing
             return NO_VALUE
         return top[0]
 

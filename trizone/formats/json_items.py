@@ -86,10 +86,12 @@ class JsonItems:
             member = "Item"
         item = value[member] if member else value
         key = self.options.keys[0] if self.options.keys else ""
+        # A repeated key or "Item" suggests several items in one object, of which decoding kept only the last.
         if text.count(f'"{member or key}"') > 1 and "twice" not in self.findings.notes:
             self._note_repeated_name(line, text)
         try:
             if not self._is_typed(item) or not self._is_standard(line, item):
+                # The item needs converting, and may have JSON numbers. Decode it again, so that they keep all digits.
                 parsed = exact(text)[member] if member else exact(text)
                 item = self.item(line, self._without_missing(line, parsed))
         except ValueError as error:
@@ -180,6 +182,7 @@ class JsonItems:
             return False
         key = item.get(self.options.keys[0]) if self.options.keys else None
         if key is None and None in item.values():
+            # Nulls may stand for missing attributes, also inside maps and lists. So judge by the other values.
             present = without_nulls(item)
             return _is_valid({name: each for name, each in present.items() if not _is_nested(each)}) and bool(present)
         values = item.values() if key is None else (key,)

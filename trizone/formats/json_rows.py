@@ -103,7 +103,7 @@ def _is_document(start: list[str], items: JsonItems) -> bool:
 def _is_unfinished(line: str) -> bool:
     """Return whether a line is valid JSON so far, but ends inside a value."""
     try:
-        json.loads(line, parse_int=len)
+        json.loads(line, parse_int=len)  # only the syntax matters, and `int` would refuse a very long number
     except json.JSONDecodeError as error:
         return error.pos >= len(line)
     except RecursionError:
@@ -119,7 +119,8 @@ def _line_rows(line: int, text: str, items: JsonItems) -> Rows:
         value = decoded(text, items.options)
     except ValueError as error:
         has_trailing_text = "after" in str(error)  # orjson says "unexpected content after document"
-        if not has_trailing_text or not _SEVERAL.search(text):  # Firehose puts nothing between its records
+        # Several objects on one line, as Firehose writes them, are no error. They are read as a document below.
+        if not has_trailing_text or not _SEVERAL.search(text):
             yield error_row(line, error, malformed=True)
             return
     else:

@@ -1,4 +1,8 @@
-"""Counts the values in JSON text without building them: two bytes of text can take a hundred in memory."""
+"""Estimates the number of values in JSON text, so that oversized input can be refused before it is parsed.
+
+Parsing can turn two bytes of text into a hundred in memory. Each value in an array or object follows a comma or an
+opening bracket, so these characters, the *marks*, are counted instead.
+"""
 
 from __future__ import annotations
 
@@ -18,6 +22,7 @@ def has_more_values(text: bytes, limit: int) -> bool:
     count = quotes = 0
     for at in range(0, len(text), _PIECE_BYTES):
         parts = text[at : at + _PIECE_BYTES].split(b'"')
+        # After an odd number of quotes, the piece begins inside a string.
         count += count_marks(b"".join(parts[quotes % 2 :: 2]))
         if count > limit:
             return True
@@ -26,8 +31,8 @@ def has_more_values(text: bytes, limit: int) -> bool:
 
 
 def has_too_many_values(text: str, options: ReadOptions) -> bool:
-    """Return whether the text has more values than any record. In DynamoDB JSON a value takes a comma and a bracket."""
-    limit = 2 * options.values_max
+    """Return whether the text has more attribute values than one record of an imported file may have."""
+    limit = 2 * options.values_max  # in DynamoDB JSON, each attribute value has two marks: a comma and a brace
     return len(text) > limit and has_more_values(text.encode(errors="replace"), limit)
 
 

@@ -30,11 +30,11 @@ _FIRST_LENGTH: Final = 1 << 10
 _TOKEN_LENGTH: Final = 16
 """An error this close to the end of a piece may be a word, number or escape that is cut in two."""
 _measure: Final = json.JSONDecoder(object_pairs_hook=len, parse_int=len, parse_float=len).raw_decode
-"""Finds the end of a value, and keeps no object."""
+"""Returns (value, end offset). To save memory, `len` replaces objects and numbers; strings are decoded as usual."""
 
 
 class TooLargeError(Exception):
-    """The next value cannot be a record."""
+    """The next value is too long, or has too many values inside it, to be one record of an import."""
 
 
 class JsonText:
@@ -46,9 +46,9 @@ class JsonText:
     def __init__(self, pieces: Iterator[str], options: ReadOptions, line: int = 1) -> None:
         self.line = line
         self._pieces = pieces
-        self._text = self._line_break = ""
+        self._text = self._line_break = ""  # the buffered text, and the line break that `_more` holds back
         self._options = options
-        self._at = 0
+        self._at = 0  # the cursor, as an offset in `_text`
 
     def peek(self) -> str:
         """Move to the next value or bracket, and return its first character; empty at the end."""
@@ -104,6 +104,7 @@ class JsonText:
 
     def measure(self, length_max: int) -> int:
         """Return the length of the next value, or 0 if it exceeds `length_max`. Raises TooLargeError."""
+        # Parse a window of text, and double it until the value fits. Text shorter than the window is the file's end.
         length = _FIRST_LENGTH
         while True:
             text = self.ahead(length)
@@ -126,10 +127,10 @@ class JsonText:
         missing = self._at + length - len(self._text)
         if missing > 0:
             parts = [self._text[self._at :]]
-            while missing > -HEAD_LENGTH and (text := self._more()):
+            while missing > -HEAD_LENGTH and (text := self._more()):  # read `HEAD_LENGTH` beyond what is needed
                 parts.append(text)
                 missing -= len(text)
-            if parts[1:]:
+            if parts[1:]:  # more text was read
                 self._text, self._at = "".join(parts), 0
         return self._text[self._at : self._at + length]
 

@@ -132,7 +132,7 @@ class JsonWalker:
             if known.setdefault(name, definition) != definition:
                 raise ValueError(f"the file defines {name!r} twice")
         except json.JSONDecodeError:
-            raise  # the text has not moved on
+            raise  # after a syntax error the value is not consumed, so reading cannot continue
         except ValueError as error:
             yield error_row(line, error, text="The definition of a table is not valid: {}")
 
@@ -152,7 +152,7 @@ class JsonWalker:
             value = decoded(text, self.items.options)
         except ValueError:
             return None
-        if not self.items.is_record(value) or (top and "Items" in value):
+        if not self.items.is_record(value) or (top and "Items" in value):  # it may be a response; see `_SCAN`
             return None
         row = self.items.row(self.text.line, text, value)
         self.text.advance(length)
@@ -187,7 +187,7 @@ def _response(walk: JsonWalker, outline: Outline) -> FileRows:
         else:
             if name in _CURSORS:
                 cursor = given
-            elif name == "tablename" and name not in outline:
+            elif name == "tablename" and name not in outline:  # a large object's outline has only its first members
                 findings.note(name, line, f"{given} is ignored after so many items; put {given} first, or add --name")
             elif name == "unprocessedkeys":
                 findings.note(name, line, f"The response has {given}, so it lacks some of the requested items")
@@ -390,7 +390,7 @@ def recognise(outline: Outline, items: JsonItems, *, top: bool = False) -> Read 
     if top and outline.keys() <= _SCAN and outline.get("Items", "").startswith("["):
         return _response
     if top and items.options.dialect == LISTS_DIALECT:
-        known = recognise(outline, items)
+        known = recognise(outline, items)  # without `top`, to see what it would be without this dialect
         return known if known in (_description, _model, _batch) else _lists
     if items.is_record(outline):
         return None

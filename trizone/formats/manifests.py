@@ -1,4 +1,8 @@
-"""The layout of an export and its manifests, as in the files that DynamoDB writes."""
+"""Names the files of a table's export to S3, and builds its manifests, in the layout that DynamoDB uses.
+
+An export has gzipped data files and two manifests: `FILES` lists the data files, and `SUMMARY` describes the export.
+A key is a file's path in the bucket. Times are seconds since the epoch. `export_writer.py` uploads the files.
+"""
 
 from __future__ import annotations
 
@@ -42,7 +46,7 @@ class Export(msgspec.Struct, frozen=True, kw_only=True):
     since: float | None = None
     view: str = "NEW_AND_OLD_IMAGES"
     names_type: bool = True
-    """A full export's manifest has an `exportType` only if the request had one."""
+    """Whether the request had an ExportType. Only then does a full export's summary have an `exportType`."""
 
     def key(self, name: str) -> str:
         """Return the key of a file in the export's own folder."""
@@ -50,7 +54,10 @@ class Export(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def data_prefix(self) -> str:
-        """The start of the keys of its data files. Incremental exports share a folder, so it includes half the name."""
+        """The prefix that the keys of this export's data files have, and those of no other export.
+
+        All incremental exports share one folder, so each file's name begins with a hash of its export's ARN.
+        """
         folder = self.key("data/") if self.since is None else under(self.prefix, "AWSDynamoDB/data/")
         return folder + _letters(hashlib.sha256(self.arn.encode()).digest())
 

@@ -16,13 +16,15 @@ from trizone.formats.streams import Decompressor, text_lines
 def read_rows(file: IO[bytes], options: ReadOptions, findings: Findings | None = None) -> Rows:
     """Yield the file's rows. Bad content gives rows with an error, never an exception.
 
-    As on DynamoDB, a malformed row is the last of its file, unless the options are lenient.
+    None is yielded for input without a row, such as a blank line. Warnings are added to `findings`.
+    As in DynamoDB's ImportTable, a syntax error ends the file. With `options.lenient`, which `trizone table import`
+    sets, reading continues.
     """
-    line = 0
+    line = 0  # the last row's line, to locate an error that ends the file
     content = Decompressor(file, options.compression)
     try:
         for row in _rows(file, content, options, findings or Findings()):
-            content.frames = 0
+            content.frames = 0  # the decompressor's limit on zstd frames applies to each row separately
             yield row
             if row is not None:
                 line = row.line
@@ -58,4 +60,5 @@ def _rows(file: IO[bytes], decompressor: Decompressor, options: ReadOptions, fin
         return ion_rows(content, options)
     if options.format == "CSV":
         return csv_rows(text_lines(content, options.encoding), options, findings)
+    # Lenient JSON may be one huge line, so it is read in pieces. 0 asks for whole lines.
     return json_rows(text_lines(content, options.encoding, PIECE_LENGTH if options.lenient else 0), options, findings)

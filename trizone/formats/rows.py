@@ -20,7 +20,7 @@ RECORD_BYTES_MAX: Final = 4 << 20
 RECORD_TOO_LARGE: Final = "The record is larger than 4 MB"
 NESTED_TOO_DEEPLY: Final = "The value is nested too deeply"
 VALUES_MAX: Final = 420_000
-"""Each value adds at least one byte to an item's size. The rest is for the members around the item."""
+"""The most values in one item's record. Each takes at least a byte of the 400 KB, and the surplus is for wrappers."""
 TOO_MANY_VALUES: Final = "The record has more values than an item of 400 KB can hold"
 
 
@@ -102,7 +102,10 @@ class Findings(msgspec.Struct):
     definitions: dict[str, dict[str, Any]] = {}
     """CreateTable's input or a table's description, by the table's name."""
     cursor: str | None = None
-    """The member by which the last saved response says that more pages follow; empty if it is the last page."""
+    """For a file of saved Scan or Query responses, the name of the last one's paging member, such as LastEvaluatedKey.
+
+    It is "" if that response is the final page, and None if the file has no such response.
+    """
     has_writes: bool = False
     """The file has requests or stream records."""
 
@@ -112,7 +115,7 @@ class Findings(msgspec.Struct):
 
 
 Rows: TypeAlias = Iterator[FileRow | None]
-"""A file's rows. None stands for an empty row, so that each step takes a bounded time."""
+"""A file's rows. Readers yield None for skipped input, such as a blank line, so that no `next` call takes long."""
 
 
 def error_row(line: int, error: Exception, *, malformed: bool = False, text: str = "{}") -> FileRow:

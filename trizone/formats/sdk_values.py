@@ -73,6 +73,7 @@ def _is_union(value: dict[str, Any]) -> bool:
     others = members.keys() - TAGS.keys()
     if str(members.get("type") or "s").lower() in TAGS:  # "type" is empty, or names a tag
         others -= {"type"}
+    # No two names may differ only in case, one must be a tag, and all others must be flags such as "IsLSet".
     has_tags = len(members) == len(value) and members.keys() & TAGS.keys() and all(map(_IS_SET.fullmatch, others))
     if not has_tags:
         return False
@@ -80,7 +81,7 @@ def _is_union(value: dict[str, Any]) -> bool:
 
 
 def mixed_values(values: Iterable[Any]) -> Iterator[dict[str, Any]]:
-    """Yield those of the valid values, at any depth, that have members which DynamoDB ignores."""
+    """Yield the values, at any depth, with extra members that DynamoDB ignores, such as {"S": "a", "size": 2}."""
     for value in values:
         if len(value) > 1 and not _is_union(value):
             yield value
@@ -174,7 +175,7 @@ def _base64(content: Any) -> Any:
             case str() if _PYTHON_BYTES.fullmatch(content):
                 data = ast.literal_eval(content)
             case str():
-                return content.removeprefix("base64:")  # dyno
+                return content.removeprefix("base64:")  # the prefix that the tool dyno writes
             case _:
                 return content
         return b64encode(data).decode()

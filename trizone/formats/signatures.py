@@ -55,12 +55,13 @@ SIGNATURES: Final = (
     ),
     FileSignature(rb"\s*(An error occurred \(|Unable to locate credentials)", cause="an error message of the AWS CLI"),
     FileSignature(rb"\xe0\x01\x00\xea|\s*\$ion_1_0", "ION"),
+    # An object (possibly in arrays), an empty array, or a line from Hive, which has \x03 between a name and its value.
     FileSignature(rb"""\s*(\[\s*)*\{\s*["}]|\s*\[\s*\]|[^\x00-\x03\n]+\x03\{""", "DYNAMODB_JSON"),
 )
 
 
 def is_text(start: bytes) -> bool:
-    """Return whether a file begins with lines of text or with items, although its name may promise a packed one."""
+    """Return whether these first bytes are text or an importable format, rather than an archive or compressed data."""
     has_lines = re.search(rb"[\r\n]", start) and not re.search(rb"[\0-\x08]", start)
     return bool(has_lines or start.startswith(_UTF16_BOMS) or signature_of(start).format)
 

@@ -95,7 +95,7 @@ def checking_steps(file: IO[bytes], compression: Compression) -> Iterator[None]:
     """
     content = Decompressor(file, compression)
     buffer = bytearray(_CHECK_STEP_BYTES)
-    unbroken = 0
+    unbroken = 0  # the bytes since the last step that had a possible end of a record
     while length := content.readinto(buffer):
         has_break = any(buffer.find(end, 0, length) >= 0 for end in b"\n\r}")
         unbroken = 0 if has_break else unbroken + length
@@ -125,7 +125,7 @@ def text_of(content: io.BufferedReader, encoding: str = "") -> io.TextIOWrapper:
 def text_lines(content: io.BufferedReader, encoding: str = "", cut_at: int = 0) -> Iterator[str]:
     """Yield the lines of `text_of` with their endings, which may be LF, CRLF or CR. Raises FileError.
 
-    A line longer than `cut_at` comes in pieces. Without that, one of more than `RECORD_BYTES_MAX` is an error.
+    A line longer than `cut_at` comes in pieces. If `cut_at` is 0, a line over `RECORD_BYTES_MAX` is an error.
     """
     text = text_of(content, encoding)
     try:
@@ -162,4 +162,5 @@ def peek_lines(lines: Iterator[str], count: int) -> tuple[list[str], Iterator[st
 
 def is_decoded(text: str) -> bool:
     """Return whether text from `text_lines` had no invalid bytes."""
+    # Invalid bytes were decoded as surrogates, which encoding replaces with "?".
     return text.isascii() or text.encode(errors="replace").decode() == text

@@ -2,6 +2,9 @@
 
 The `*_row` functions take decoded JSON whose numbers are `ExactNumber`s. They raise ValueError if an import cannot
 make the write. SDKs spell members differently, so names are compared folded: in lower case, without underscores.
+
+`items` is the file's converter: its `item` method turns plain or typed JSON into DynamoDB JSON. `line` is the record's
+line in the file, for messages.
 """
 
 from __future__ import annotations
@@ -20,7 +23,7 @@ ACTIONS: Final = {
     "update": "UpdateItem",
     "conditioncheck": "",
 }
-"""The operation for each action of a batch or transaction."""
+"""The operation for each action of a batch or transaction. It is empty for a check, which writes nothing."""
 CLAUSES: Final = {
     name.lower(): name
     for name in (
@@ -93,8 +96,10 @@ def request_row(items: JsonItems, line: int, value: object, operation: str = "")
     row = FileRow(line, items.item(line, given), deleted=operation == "DeleteItem")
     row.table = table_name_of(str(members.get("tablename") or ""))
     if values := clauses.get("ExpressionAttributeValues"):
+        # Read the values as plain or as typed JSON, whichever the item or key is.
         clauses["ExpressionAttributeValues"] = items.item(line, values, like=given)
     if clauses or operation == "UpdateItem":
+        # BatchWriteItem cannot make this write, so the row carries a request of its own.
         row.request = operation, clauses | {subject: row.item}
     return row
 

@@ -42,8 +42,9 @@ class CheckedZip(zipfile.ZipFile):
         members = self.infolist()
         if (len(members) - count) % (1 << 16):  # old writers let the count overflow
             raise zipfile.BadZipFile(f"its directory lists {len(members)} of {count} files")
+        # If no entry has the offset 0, this is another archive's directory, such as that of one stored inside the file.
         if begins_with_member and all(each.header_offset for each in members):
-            raise zipfile.BadZipFile("its directory lacks its first file")  # such as that of an archive inside it
+            raise zipfile.BadZipFile("its directory lacks its first file")
 
     def pieces(self, entry: zipfile.ZipInfo) -> Iterator[bytes]:
         """Yield a member's content in pieces of bounded size, and verify it. Raises what reading a member does."""
@@ -61,6 +62,7 @@ class CheckedZip(zipfile.ZipFile):
         checksum = 0
         with self.open(raw) as packed:
             is_bzip2 = entry.compress_type == zipfile.ZIP_BZIP2
+            # For an empty member the loop does not run, so any decompressor will do, and no LZMA header is read.
             decompressor = bz2.BZ2Decompressor() if is_bzip2 or not left else _lzma_decompressor(packed, left)
             while left and not decompressor.eof:
                 data = packed.read(_PIECE_BYTES) if decompressor.needs_input else b""
@@ -80,5 +82,6 @@ def _lzma_decompressor(packed: IO[bytes], size: int) -> lzma.LZMADecompressor:
     dictionary = min(dictionary, size)
     if dictionary > DICTIONARY_BYTES_MAX:
         raise zipfile.BadZipFile(f"it needs more than {DICTIONARY_BYTES_MAX >> 20} MB of memory, so unpack it yourself")
+    # LZMA packs its three parameters into one byte, as (pb * 5 + lp) * 9 + lc.
     coder = {"lc": parameters % 9, "lp": parameters // 9 % 5, "pb": parameters // 45}
     return lzma.LZMADecompressor(lzma.FORMAT_RAW, filters=[{"id": lzma.FILTER_LZMA1, "dict_size": dictionary, **coder}])

@@ -3,6 +3,9 @@
 Cells are strings unless they have a type, and an empty cell is a missing attribute. `_Header` follows ImportTable.
 `_LenientHeader` serves `trizone table import`: it also takes types from headings such as "price (N)" and from the
 command's options, reads the CSV of the AWS console, and warns of cells that the user may have meant otherwise.
+
+A column's `kind` is the type in its heading, or "" if there is none. `unescaped` and `unguarded` remove the apostrophes
+with which Trizone's export and the AWS console, respectively, keep spreadsheets from reinterpreting a cell.
 """
 
 from __future__ import annotations
@@ -301,6 +304,7 @@ class _LenientHeader(_Header):
                 continue
             if name in self._numbers and kind in ("", "N"):
                 text = unescaped(cell) if kind else unguarded(cell)
+                # A workbook's number, or one that Trizone's export escaped, needs no guess at its decimal mark.
                 is_exact = type(cell) is NumberCell or (kind and cell.startswith("'"))
                 item[name] = {"N": text if is_exact else self._numbers[name].read(line, text)}
                 continue
@@ -349,6 +353,7 @@ class _LenientHeader(_Header):
         elif "console" not in self._findings.notes and len(cell) > 2 and nested_value(cell):
             self._note_console(line, name, "a string")
             self._suggestions[name] = ""
+        # None means that this is the column's first cell, and "" that an earlier cell has ruled out every option.
         option = self._suggestions.get(name)
         if option != "" and cell != "null":
             fitting = _option_for(cell)
@@ -372,6 +377,7 @@ def _option_for(cell: str) -> str:
         return "--boolean"
     if cell.startswith(("[", "{")):
         with suppress(ValueError):
+            # --json would misread DynamoDB JSON. The two-character cells [] and {} mean the same in both forms.
             return "--json" if parse_plain(cell) and (len(cell) == 2 or not nested_value(cell)) else ""
     return "--number" if is_number(cell) else ""
 

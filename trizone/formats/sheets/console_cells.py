@@ -30,8 +30,9 @@ def nested_value(cell: str) -> AttributeValue | None:
         return None
     if (members := _parsed(cell)) is not None:
         outer = "L" if type(members) is list else "M"
+        # Add the outer tag that the console leaves out. Failing that, the cell may be a complete value, as {"S": "a"}.
         return _valid({outer: members}) or (_valid(members) if outer == "M" else None)
-    if members := _members(cell):
+    if members := _members(cell):  # a set, such as {"a", "b"}, which is not JSON
         return _valid({"NS" if type(members[0]) is ExactNumber else "SS": members})
     return None
 

@@ -43,7 +43,7 @@ def readings(text: str) -> dict[str, str]:
     found = {}
     for mark, form in _FORMS.items():
         match = form.fullmatch(text)
-        if match and (match[2] or match[4]):
+        if match and (match[2] or match[4]):  # it has a whole part or a fraction
             whole = re.sub(r"\D", "", match[2])
             fraction = f".{match[4]}" if match[4] else ""
             found[mark] = f"{match[1]}{whole}{fraction}{match[5] or ''}"
@@ -80,10 +80,12 @@ class NumberColumn:
                 raise ValueError(f"{text!r} in {self._name!r} does not fit --thousands")
             return found[self._given]
         if len(found) == 1 and not (self._assumed and "," in found):
+            # Only one mark fits this cell, and it does not contradict a decimal point that was assumed earlier.
             self._marks |= found.keys()
         elif len(set(found.values())) == 1 and len(found) > 1:
             pass  # both marks give the same number
         elif len(found) > 1 and len(self._marks) == 1:
+            # The cell is ambiguous, but the column's other cells agree on a mark.
             (mark,) = self._marks
             return found[mark]
         elif "," in text or self._marks:
@@ -92,7 +94,8 @@ class NumberColumn:
                 "1,234.5, or --thousands dot for 1.234,5"
             )
         else:
+            # A cell such as 1.250, with no evidence from other cells: assume a decimal point, and warn.
             self._assumed = True
             advice = f"is read with a decimal point; if it means {found[',']}, add --thousands dot"
             self._findings.note(f"thousands {self._name}", line, f"{text.strip()} in {self._name!r} {advice}")
-        return next(iter(found.values()))
+        return next(iter(found.values()))  # of two readings, the first has the decimal point

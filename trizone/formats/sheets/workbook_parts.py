@@ -20,7 +20,7 @@ from trizone.formats.zip_files import CheckedZip
 UNPACKED_BYTES_MAX: Final = 512 << 20
 STRINGS_BYTES_MAX: Final = 64 << 20
 STRINGS_MAX: Final = 2_000_000
-"""A plain string has two XML elements, and the part may have twice this many."""
+"""The most shared strings. A plain one takes two XML elements, so their part may have twice as many elements."""
 PART_BYTES_MAX: Final = 16 << 20
 """The limit for each other part that is read whole, such as the styles."""
 PART_ELEMENTS_MAX: Final = 200_000
@@ -53,13 +53,13 @@ class WorkbookParts(CheckedZip):
     def stream(self, name: str) -> IO[bytes]:
         """Open a part with XML. Entities are refused, because they can multiply its size."""
         part = self.open(name)
-        if b"<!ENTITY" in part.read(_PIECE_BYTES).replace(b"\0", b""):
+        if b"<!ENTITY" in part.read(_PIECE_BYTES).replace(b"\0", b""):  # without the zeros, UTF-16 matches too
             raise ValueError("it defines XML entities")
         part.close()
         return self.open(name)
 
     def read(self, name: Any, _password: bytes | None = None) -> bytes:
-        """Return a part for openpyxl."""
+        """Return a part's content. This overrides `ZipFile.read`, so that the limits apply to what openpyxl reads."""
         return self._whole(name, PART_BYTES_MAX, PART_ELEMENTS_MAX)
 
     def number_formats(self) -> list[str]:

@@ -40,7 +40,7 @@ COLUMNS_MAX: Final = 4_096
 ROW_ELEMENTS_MAX: Final = 200_000
 ROW_XML_BYTES_MAX: Final = 16 << 20
 ROW_LENGTH_MAX: Final = 1 << 20
-"""More than an item holds. Any number of cells may repeat one long shared string."""
+"""The most text in a row. The limit on its XML is not enough, as many cells may refer to one long shared string."""
 EXACT_MAX: Final = 10**15
 """Excel keeps 15 digits of a number."""
 
@@ -115,7 +115,7 @@ def _chosen_sheet(
             raise FileError(f"The sheets {doubted!r} and {name!r} both name the key{advice}")
         if records is not None and not is_doubtful:
             break
-        findings.notes.clear()
+        findings.notes.clear()  # drop the warnings about a sheet that is passed over
         if is_doubtful and not doubted:
             doubted = name
         problem = problem or problem_here
@@ -124,7 +124,7 @@ def _chosen_sheet(
             raise FileError(problem + advice)
         if not doubted:
             return iter(())
-        name = doubted
+        name = doubted  # no sheet has a clear header, so read the doubtful one again from its start
         records, _, _ = _from_header(new_sheet().records(sheets[name].path), options)
     if advice and not wanted:
         findings.note("sheet", 0, f"Only the sheet {name!r} is imported{advice}")
@@ -230,7 +230,7 @@ class _Sheet:
             advice = "has more than the 15 digits that Excel keeps; format identifiers as text"
             self._findings.note("digits", line, f"The number {value} {advice}")
         match value:
-            case None if is_formula and element.get("t") != "str":
+            case None if is_formula and element.get("t") != "str":  # with the type "str", its result is empty text
                 raise ValueError("has a formula without a saved result; open the workbook in a spreadsheet and save it")
             case bool():
                 return BooleanCell(str(value).lower())

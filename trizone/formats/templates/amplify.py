@@ -37,6 +37,7 @@ def _capitalised(node: Any) -> Any:
     """Return a copy with the keys spelled as in CloudFormation, such as KeySchema for keySchema."""
     if isinstance(node, list):
         return [_capitalised(each) for each in node]
+    # Leave calls of intrinsic functions alone, except Fn::If, whose branches may hold properties. "" means no call.
     if not isinstance(node, dict) or function_of(node) not in ("", "Fn::If"):
         return node
     result = LinedDict()

@@ -1,4 +1,8 @@
-"""Finds the dependencies between a CloudFormation template's resources, and the order in which to deploy them."""
+"""Finds the dependencies between a CloudFormation template's resources, and the order in which to deploy them.
+
+`names` has the template's resources and the evaluator of its expressions. Each `work.spend` charges a budget, and
+raises TemplateLimitError for a template that takes too long. That error is never ignored.
+"""
 
 from __future__ import annotations
 
@@ -44,6 +48,7 @@ def _direct(names: StackNames, logical_id: str, strict: bool) -> set[str]:
     """Return the existing resources that this one names. With `strict`, an undefined name in DependsOn is an error."""
     resource = members(names.resources[logical_id])
     named = {each for each in listed(resource.get("DependsOn")) if isinstance(each, str)}
+    # A transform, such as SAM's, may add resources that the template does not define itself.
     made_later = "Transform" in names.evaluator.template or "Fn::Transform" in names.resources
     missing = sorted(each for each in named if each not in names.resources)
     if strict and missing and not made_later:
@@ -97,6 +102,7 @@ def referred(names: StackNames, node: Any) -> Iterator[str]:
 
 def _nested_export(names: StackNames, imported: Any) -> str:
     """Return the key of the nested stack's output that supplies an Fn::ImportValue, or "" if none does."""
+    # The exports of nested stacks have been merged into this template's outputs, and have the key `kinds.PATH`.
     if not any(kinds.PATH in members(each) for each in members(names.evaluator.template.get("Outputs")).values()):
         return ""
     try:

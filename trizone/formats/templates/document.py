@@ -146,7 +146,7 @@ def decoded(body: str | bytes, file: str) -> str:
 def _encoding(body: bytes) -> str:
     if body.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
         return "utf-16"
-    if 0 in body[:2]:
+    if 0 in body[:2]:  # UTF-16 without a byte order mark: an ASCII character has one zero byte
         return "utf-16-le" if body[0] else "utf-16-be"
     try:
         body.decode()
@@ -175,6 +175,7 @@ class _OpenContainer:
     before: tuple[int, int]
     """The document's counts of values and characters when the container began."""
     depth: int = 1
+    """How many levels of containers it has so far, including itself."""
     key: tuple[str, int] | None = None
     """The key that awaits its value, and its line."""
     merged: list[Any] = field(default_factory=list)
@@ -273,6 +274,7 @@ class _TreeBuilder:
             if key == "<<":
                 parent.merged += listed(value)
             else:
+                # A repeated key only gets a warning, unless it overwrites a table, which an update would then delete.
                 if key in parent.value:
                     reason = f"The key is also on line {parent.value.places[key][1]}"
                     if parent.value[key] != value and _TABLE.search(str(parent.value[key])):

@@ -101,6 +101,7 @@ class IntrinsicEvaluator:
                 return self._dynamic(plain, path)
             return plain
         except UnknownValueError as error:
+            # The error quotes the unknown name. Hide that name if it was computed from a secret parameter.
             if self.secrets_read > secrets_read and _is_own_name(error, name, path):
                 error = UnknownValueError("", "The name ****, made from a NoEcho value, is not known", path)
             if rescue is None:
@@ -293,7 +294,8 @@ class IntrinsicEvaluator:
                 return self.value(found, ("Mappings", *keys))
         if has_default:
             return self.value(argument[3]["DefaultValue"], (*path, 3, "DefaultValue"))
-        name = "::".join(keys)  # often keyed by real accounts and regions
+        # Mappings often have entries only for real accounts and regions, so let the user supply the missing value.
+        name = "::".join(keys)
         return self._names.stand_in(name, f"Template error: Unable to get mapping for {name}", path)
 
     def _truth(self, node: Any, path: TemplatePath) -> bool:
@@ -332,7 +334,10 @@ class IntrinsicEvaluator:
 
 
 def _is_own_name(error: UnknownValueError, function: str, path: TemplatePath) -> bool:
-    """Return whether the call at `path` computed the name that is unknown. Those in a Fn::Sub are written out."""
+    """Return whether the expression at `path` itself computed the name that `error` reports as unknown.
+
+    The ${Name} references of Fn::Sub do not count: they are literal text, so they cannot reveal a secret.
+    """
     return error.path == path or (function != "Fn::Sub" and error.path == (*path, function))
 
 

@@ -60,9 +60,14 @@ def origin(resource: object) -> dict[str, Any]:
 
 
 def nested_prefix(logical_id: str) -> str:
-    """Return how the logical ids of a nested stack's resources begin: with its own, less what CDK appends."""
+    """Return the prefix for the logical ids of a nested stack's resources: the stack's own id, without CDK's suffix.
+
+    For example, CDK's "DataNestedStackDataNestedStackResource1A2B3C4D" gives "Data".
+    """
     if suffix := re.search("NestedStackResource[0-9A-F]{8}$", logical_id[:256]):
-        path = logical_id[: suffix.start()]  # SCOPE NAME NestedStack NAME, where NAME may have that word too
+        # What is left is <scope><name>NestedStack<name>. The name may itself contain "NestedStack", so find the
+        # occurrence that has the same text before and after it.
+        path = logical_id[: suffix.start()]
         for word in re.finditer("NestedStack(?=.)", path):
             if path[: word.start()].endswith(path[word.end() :]):
                 return path[: word.start()]

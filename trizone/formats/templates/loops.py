@@ -1,4 +1,8 @@
-"""Expands the `Fn::ForEach` loops of a CloudFormation template, as the transform `AWS::LanguageExtensions` does."""
+"""Expands the `Fn::ForEach` loops of a CloudFormation template, as the transform `AWS::LanguageExtensions` does.
+
+A loop is a mapping's member `Fn::ForEach::Name: [variable, collection, body]`. A value is unknown if only AWS or the
+user could supply it. Each `work.spend` charges a budget, which stops loops that expand too far.
+"""
 
 from __future__ import annotations
 
@@ -70,6 +74,7 @@ class LoopExpander:
                     items = self._evaluator.value(self.expand(collection, (*path, 1), bound), (*path, 1))
                 except UnknownValueError as error:
                     is_nested = len(path) > 2  # not directly in a section
+                    # A loop that may make a table must not be left out, because an update would delete that table.
                     if is_nested or re.search("(?i)dynamodb|SimpleTable|Fn::Transform", str(fragment)):
                         raise
                     self.passed_over.append(error)

@@ -82,8 +82,8 @@ class StackNames:
         self.deployed: Deployed = all_pending
         self.stood_in: set[str] = set()  # the parameters that were used as stand-ins
         self.imports: set[str] = set()  # the exports of other stacks that were used
-        self.placeholders: dict[TemplatePath, str] = {}  # a warning for each place at which one was used
-        self.foreign_tables: dict[str, tuple[str, LocalTable]] = {}  # with their names, by logical id
+        self.placeholders: dict[TemplatePath, str] = {}  # a warning for each place with a made-up role
+        self.foreign_tables: dict[str, tuple[str, LocalTable]] = {}  # (name, table) by logical id; `stack.py` fills it
         self.exports = exports
         self._supported = supported
         self._nested_exports: dict[str, str] | None = None
@@ -126,6 +126,8 @@ class StackNames:
             return self.stand_in(name, f"The template has no parameter or resource {logical_id}", path)
         if not self.exists(logical_id):
             raise TemplateError(f"The resource {logical_id} does not exist, because its condition is false.", path)
+        # `origin` is empty unless the resource is from a nested stack or Amplify. For those, a stand-in overrides even
+        # the deployed value.
         origin = kinds.origin(self.resources[logical_id])
         if kinds.WRITTEN_TYPE in origin:  # one of Amplify's tables
             attribute = amplify.ATTRIBUTES.get(attribute, attribute)
@@ -187,7 +189,10 @@ class StackNames:
         return self.evaluator.value(node, ("Resources", logical_id, "Properties", name))
 
     def _role(self, logical_id: str, attribute: str, path: TemplatePath) -> str:
-        """Return a name or ARN for a role in a resource policy, or "". No caller is a role, so any will do."""
+        """Make up a name or ARN for an IAM role that a resource policy refers to. Return "" for any other reference.
+
+        No request to Trizone is made as a role, so the value cannot affect who has access.
+        """
         if "ResourcePolicy" not in path or attribute not in ("Ref", "Arn"):
             return ""
         if logical_id in self.resources:
@@ -216,6 +221,7 @@ class StackNames:
             return None
         name, table = self.foreign_tables[logical_id]
         values = {"Ref": name, "Arn": self.scope.arn("dynamodb", f"table/{name}"), "StreamArn": table.stream_arn}
+        # The path's second step is the name of the resource or output that has the reference.
         return values.get(attribute) if table.dependents.intersection(path[1:2]) else None
 
     def _of_function(self, logical_id: str, kind: str, attribute: str) -> Any:

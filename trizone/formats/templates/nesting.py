@@ -5,6 +5,7 @@ that its parent passes, and references to its outputs become their expressions. 
 
 Each template is a `_Level`, which copies its sections into the shared `_Joined`. Throughout, `given` has the user's
 parameters, and `bound` has the variables of the enclosing Fn::ForEach loops, which must not be renamed.
+`members(x)` is `x` if that is a mapping, and otherwise empty. `work.spend` charges a budget that stops huge templates.
 """
 
 from __future__ import annotations
@@ -30,7 +31,7 @@ MAX_LISTED: Final = 500
 
 _API: Final = "AWS::AppSync::GraphQLApi"
 _NEEDED: Final = ("dynamo", "table", "scaling", "serverless::function", "lambda::", "layer", "kinesis::", "pipes::")
-"""Parts of the types whose properties are kept. All others would only fill the stored template."""
+"""A nested resource keeps its properties if its type contains one of these. Others would only bloat the template."""
 
 
 class NestedFile(NamedTuple):
@@ -139,7 +140,7 @@ class _Level:
 
         def convert(name: str, node: Any, bound: frozenset[str]) -> Any:
             resource = self._resource(node, bound, conditions, stacks)
-            if self._parent and _is_needed(members(node)):
+            if self._parent and _is_needed(members(node)):  # record its original name and its template's folder
                 marks = {kinds.PATH: self._path + name, kinds.FOLDER: self._file.name.rpartition("/")[0] or "."}
                 resource["Metadata"] = members(resource.get("Metadata")) | marks
             elif self._parent and not bound and name not in self._unread:
@@ -194,6 +195,7 @@ class _Level:
             if key == "Fn::Transform" or function_of(each) == "Fn::Transform":
                 call = each if key == "Fn::Transform" else each["Fn::Transform"]
                 macros.append(str(members(call).get("Name")))
+        # Macros cannot be run here. The user agrees to skip one by giving an empty parameter with its name.
         if macro := next((each for each in macros if whole.given.get(each) != ""), None):
             raise UnreadError(f"Its transform {macro} is not run; to do without, give the parameter {macro} no value.")
         whole.transforms |= dict.fromkeys((*transforms(file.document), *macros))
@@ -281,7 +283,7 @@ class _Level:
         return name
 
     def _dependencies(self, resource: dict[str, Any]) -> list[Any]:
-        """Return what a resource waits for. For a nested stack, those are its tables."""
+        """Return the joined names in a resource's DependsOn. A nested stack there is replaced by its tables."""
         found: list[Any] = []
         for name in map(str, listed(resource.get("DependsOn"))):
             if name in self._children:
@@ -366,6 +368,7 @@ class _Level:
             return {"Fn::Sub": f"${{AWS::StackName}}-{self._prefix}"}
         if self._parent and name in self._declared:
             return self._parameter(self._parent, name)
+        # No ARN is made up if the user has supplied this Ref's value, in a parameter that did not choose a file.
         if name in self._children and self._ids[name] not in self._whole.given.keys() - self._whole.used:
             place = "${AWS::Region}:${AWS::AccountId}:stack/${AWS::StackName}"
             return {"Fn::Sub": f"arn:aws:cloudformation:{place}-{self._children[name]._prefix}/0-0-0-0-0"}
@@ -373,7 +376,11 @@ class _Level:
         return {"Ref": name if name.startswith("AWS::") else self._id(name)}
 
     def _parameter(self, parent: _Level, name: str) -> Any:
-        """Return what the parent passes. A plain value becomes a default, so that it is checked and can be changed."""
+        """Return the expression that replaces a Ref to this nested stack's parameter `name`.
+
+        If the parent passes a function call, that call is inlined. A literal instead becomes the default of a parameter
+        of the joined template, so that its constraints are checked and the user can override it.
+        """
         passed = members(members(parent._resources[self._name].get("Properties")).get("Parameters"))
         if function_of(passed):
             raise parent._error("The Parameters of a nested stack must be written out.", "Resources", self._name)

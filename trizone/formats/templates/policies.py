@@ -2,6 +2,8 @@
 
 `stack.py` drops the parts of a policy whose values only AWS knows. That can leave a statement incomplete, and dropping
 part of a Deny grants more access than the template meant.
+
+Templates may be malformed, so `members(x)` gives an empty dict for anything but a dict, and `listed(x)` always a list.
 """
 
 from __future__ import annotations
@@ -19,14 +21,14 @@ def may_deny(resources: dict[str, Any], path: TemplatePath) -> bool:
     """Return whether the part of a policy at `path` may deny access, because it is not within an Allow statement."""
     node: Any = {"Resources": resources}
     for step in path:
-        if "Effect" in members(node):
+        if "Effect" in members(node):  # this is the statement that encloses the part
             break
         node = node[step] if isinstance(node, list) and isinstance(step, int) else members(node).get(str(step))
     return members(node).get("Effect") != "Allow"
 
 
 def without_incomplete_statements(node: Any) -> Any:
-    """Return properties without statements that have lost all principals or resources, and empty policies."""
+    """Copy a table's properties, dropping each statement without a principal or resource, and any policy left empty."""
     if isinstance(node, list):
         return [without_incomplete_statements(each) for each in node]
     if not isinstance(node, dict):

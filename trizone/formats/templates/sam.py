@@ -1,4 +1,8 @@
-"""Turns SAM's simple tables and DynamoDB events into plain resources, as SAM's translator does."""
+"""Turns SAM's simple tables and DynamoDB events into plain resources, as SAM's translator does.
+
+A `LinedDict` is a dict that remembers each key's file and line, for errors. `function_of` tells whether a value is a
+call of an intrinsic function, which is evaluated later. `work` is a budget that stops templates which expand too far.
+"""
 
 from __future__ import annotations
 
@@ -114,12 +118,12 @@ def _mapping(function: str, resource: LinedDict, event: dict[str, Any], path: Te
         "Ref": f"{function}.Alias" if resource["Properties"].get("AutoPublishAlias") else function
     }
     if failure := members(members(properties.get("DestinationConfig")).get("OnFailure")):
-        # Without a destination, SAM makes a queue or a topic of the given type.
+        # Without a destination, SAM makes a queue or a topic of the given type. Trizone drops the setting instead.
         properties["DestinationConfig"] = {"OnFailure": {"Destination": failure.get("Destination")}}
         if not failure.get("Destination"):
             del properties["DestinationConfig"]
     mapping: dict[str, Any] = {"Type": kinds.MAPPING}
-    if origin := kinds.origin(resource):
+    if origin := kinds.origin(resource):  # the function is from a nested stack, so mark its mapping likewise
         mapping["Metadata"] = origin
     mapping["Properties"] = properties
     return mapping | {key: resource[key] for key in _INHERITED if key in resource}

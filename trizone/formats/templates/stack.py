@@ -204,7 +204,7 @@ class StackTemplate:
                 try:
                     known += self._output(key, output)
                 except UnknownValueError as error:
-                    if kinds.PATH not in members(output):
+                    if kinds.PATH not in members(output):  # a nested stack's export is left out silently
                         left_out[key] = error.source
         return known, left_out
 
@@ -268,7 +268,7 @@ class StackTemplate:
                 data[section] = loops.expand(data.get(section) or {}, (section,), {})
             for error in loops.passed_over:
                 self._warn(f"The loop is left out. {error.reason}", error.path)
-            self._notes.clear()
+            self._notes.clear()  # forget what was decided while the loops were not expanded yet
         data = expand_sam(data, self._evaluator.work)
         self._evaluator.template = data
         if len(data["Resources"]) > MAX_RESOURCES:
@@ -327,7 +327,7 @@ class StackTemplate:
             return self._reason_to_skip_mapping(logical_id)
         if kind in (kinds.TARGET, kinds.POLICY) and not self._scales_a_table(logical_id):
             return ""
-        if kinds.origin(resource):
+        if kinds.origin(resource):  # it is from a nested stack or from Amplify
             return self._reason_to_withhold(logical_id)
         return None if names.exists(logical_id) else ""
 
@@ -478,7 +478,8 @@ class StackTemplate:
     def _rescue(self, error: UnknownValueError, path: TemplatePath) -> Any:
         """Return a placeholder for an unknown value, or None to drop it. Raises `error` if a local table needs it.
 
-        Of a policy, as little as possible is dropped.
+        The evaluator calls this for the unknown value, and after each raise for the next enclosing one. So the
+        smallest part that matches a case is replaced, and a policy loses as little as possible.
         """
         # Leave each Fn::If and the index of its branch out of the path.
         steps = [step for at, step in enumerate(path) if "Fn::If" not in path[at - 1 : at + 1]]
@@ -526,7 +527,7 @@ class StackTemplate:
         path = ("Outputs", key)
         evaluator = self._evaluator
         if key == "Fn::Transform" or function_of(output):
-            evaluator.value({key: output}, path[:1])
+            evaluator.value({key: output}, path[:1])  # raises UnknownValueError for a macro or an unresolved variable
         if members(output).get("Value") is None:
             raise TemplateError("Template format error: Every Outputs member must contain a Value object.", path)
         if "Condition" in output and not evaluator.condition(output["Condition"], (*path, "Condition")):

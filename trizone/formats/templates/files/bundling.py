@@ -27,8 +27,8 @@ def service_build(key: str, plugins: Any, custom: dict[str, Any], build: Any) ->
 
     `outputs` has the folders that a build may write. `options` has the bundler's settings, or None without a bundler.
     """
-    bundle = members(custom.get("bundle"))
-    built_in = members(build).get("esbuild")
+    bundle = members(custom.get("bundle"))  # the settings of the plugin serverless-bundle
+    built_in = members(build).get("esbuild")  # the settings of the framework's own bundler
     aliases = {name: f"./{path}" for each in listed(bundle.get("aliases")) for name, path in members(each).items()}
     options = {"alias": aliases, "external": bundle.get("externals"), "tsconfig": bundle.get("tsConfig")}
     options |= members(custom.get("esbuild")) | members(built_in)
@@ -42,7 +42,10 @@ def service_build(key: str, plugins: Any, custom: dict[str, Any], build: Any) ->
 
 
 def esbuild_options(settings: Any) -> dict[str, Any]:
-    """Return settings in the form of esbuild's API. SAM's have capitals, and lists of NAME=VALUE for mappings."""
+    """Convert the build settings of SAM or Serverless to options for esbuild's API, without the empty ones.
+
+    SAM capitalises the names, and writes a mapping as a list of NAME=VALUE strings.
+    """
     given = {name[:1].lower() + name[1:]: value for name, value in members(settings).items()}
     options: dict[str, Any] = {name: given[name] for name in _TEXTS if isinstance(given.get(name), str)}
     for name in _LISTS:

@@ -55,7 +55,7 @@ def _having(stacks: list[AssemblyStack], *types: str) -> list[AssemblyStack]:
 def _stacks(files: ProjectFiles) -> Iterator[AssemblyStack]:
     """Yield the stacks of the assembly, and of the assemblies nested in it."""
     folders = [PurePosixPath()]
-    for folder in folders:  # grows by the assemblies of stages
+    for folder in folders:  # the loop appends each nested assembly (a CDK stage), and then visits it too
         manifest = str(folder / MANIFEST)
         for key, artifact in members(members(files.data(manifest)).get("artifacts")).items():
             kind = members(artifact).get("type")
@@ -68,7 +68,7 @@ def _stacks(files: ProjectFiles) -> Iterator[AssemblyStack]:
                     raise TemplateError(
                         f"The template {name} is missing; run cdk synth.", file=str(files.folder / manifest)
                     )
-                region = str(artifact.get("environment", "")).rpartition("/")[2]
+                region = str(artifact.get("environment", "")).rpartition("/")[2]  # from aws://ACCOUNT/REGION
                 names = (str(artifact.get("displayName", key)), key)
                 yield AssemblyStack(
                     str(properties.get("stackName", key)),

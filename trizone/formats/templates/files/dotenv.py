@@ -96,9 +96,10 @@ def earlier_environment(files: ProjectFiles, environment: Mapping[str, str], sta
 
 
 def load_file(path: Path, environment: dict[str, str], *, expands: bool) -> dict[str, str]:
-    """Add to the environment the file's variables that it lacks, and return them all. Raises TemplateError.
+    """Add a file's variables to `environment`, where existing ones win, and return them all. Raises TemplateError.
 
-    If it `expands` them, the returned values are the environment's. Otherwise they are the file's.
+    With `expands`, references such as $NAME are replaced in the winning values, which are then stored and returned.
+    Without it, the file's own values are returned, even those that lost.
     """
     lines = _LINE.findall(re.sub("\r\n?", "\n", _text(path)))
     written = {name: _unquoted(quoted or bare.strip()) for name, quoted, bare in lines}

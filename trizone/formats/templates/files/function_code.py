@@ -74,7 +74,8 @@ class ResourceCode:
         asset = self._metadata.get("aws:asset:path")
         if isinstance(asset, str):
             return self.base / asset
-        if isinstance(key, str):  # CDK names an asset after its hash, and stages share the top folder's
+        if isinstance(key, str):
+            # CDK keeps the code for the key HASH.zip in asset.HASH: next to the template, or for a stage one folder up.
             names = [f"asset.{key.removesuffix('.zip')}"]
             if may_be_zipped:
                 names.append(f"asset.{key}")
@@ -101,7 +102,7 @@ class ResourceCode:
 
     def build(self, handler: str) -> TemplateBuild:
         """Return how SAM or Serverless builds this function."""
-        if service := members(self._metadata.get(SERVICE)):
+        if service := members(self._metadata.get(SERVICE)):  # `serverless.py` adds this to a service's functions
             outputs = tuple((self.base / str(each), handler) for each in listed(service.get("outputs")))
             options = service.get("options")
             return TemplateBuild(outputs, (), None if options is None else esbuild_options(options))
@@ -147,7 +148,9 @@ class ResourceCode:
         """Return the parts of the layer that an element of `Layers` refers to."""
         try:
             arns = self._evaluate(reference, "Layers")
-        except UnknownValueError as error:  # layers are not deployed, so the value that is unknown names the layer
+        except UnknownValueError as error:
+            # This is the normal case. Layers are not deployed, so a reference to one of the template's own layers has
+            # no value, and the error has that layer's logical id.
             name = error.name.partition(".")[0]
             if path := members(members(self._metadata.get(SERVICE)).get("layers")).get(name):
                 return _existing(name, [(self.base / str(path), "")])
@@ -182,7 +185,10 @@ class ResourceCode:
         raise TemplateError(f"{self._logical_id} has not been built; run sam build")
 
     def _sam_output(self) -> tuple[Path, dict[str, Any]] | None:
-        """Return where `sam build` puts the resource, and its properties there. None for a template that it wrote."""
+        """Return the folder into which `sam build` builds this resource, and its properties in the built template.
+
+        Return None if the loaded template is itself the output of `sam build`.
+        """
         project = self._project.resolve()
         if ".aws-sam" in project.parts:
             return None

@@ -49,7 +49,10 @@ class TemplateHandler(NamedTuple):
 def handlers(
     loaded: LoadedTemplate, template: StackTemplate, deployed: Deployed
 ) -> tuple[list[TemplateHandler], list[str]]:
-    """Return the handlers that can run, and a sentence for each function, variable or layer that is left out."""
+    """Return the handlers that can run, and a warning for each function, variable or layer that is left out.
+
+    `deployed` looks up the values of the stack's deployed resources, such as a table's name in a variable.
+    """
     triggers = defaultdict(list)
     for name, resource in template.resources.items():
         if resource.type == kinds.MAPPING:
@@ -58,7 +61,7 @@ def handlers(
             triggers[function_name].append(name)
     found: list[TemplateHandler] = []
     notes: list[str] = []
-    for each in template.skipped:  # functions are never deployed
+    for each in template.skipped:  # Trizone deploys no functions, so they are among the skipped resources
         if each.type in kinds.FUNCTIONS and triggers:
             reader = _FunctionReader(template, each.logical_id, deployed, loaded.folder, notes)
             if (name := reader.name()) in triggers:
@@ -127,7 +130,7 @@ class _FunctionReader:
         )
 
     def _memory_mb(self) -> int:
-        with suppress(TemplateError, ValueError):  # the handler is only told of it
+        with suppress(TemplateError, ValueError):  # the size is not enforced, so a bad value need not stop the handler
             return int(as_text(self._code.value("MemorySize") or DEFAULT_MEMORY_MB))
         return DEFAULT_MEMORY_MB
 
@@ -145,6 +148,7 @@ class _FunctionReader:
     def _environment(self) -> dict[str, str]:
         """Evaluate the environment variables, if possible one by one, so that an error loses only its own variable."""
         written = self._code.node("Environment", "Variables")
+        # If an intrinsic function such as Fn::If computes the mapping, it can only be evaluated as a whole.
         if function_of(self._code.node("Environment")) or function_of(written):
             environment = members(self._code.value("Environment"))
             return {name: as_text(each) for name, each in members(environment.get("Variables")).items()}
@@ -157,6 +161,6 @@ class _FunctionReader:
             except TemplateError as error:
                 self._notes.append(f"The variable {name} is not set. {error}")
                 continue
-            if value is not None and value is not PENDING:
+            if value is not None and value is not PENDING:  # PENDING: it needs a resource that is not deployed yet
                 variables[name] = as_text(value)
         return variables

@@ -76,7 +76,10 @@ def _parsed(line: str) -> tuple[str, list[str]]:
 
 
 def _folder_with(handler: str, kind: str, copied: list[Path]) -> Path:
-    """Return the first copied folder, or folder of a copied file, that has the handler's module; else the first."""
+    """Return the local folder that has the handler's module, or else the build context.
+
+    `copied` has the build context first, and then the files and folders that the Dockerfile copies.
+    """
     module = handler.rpartition(".")[0]
     if kind == "python":
         names = [module.replace(".", "/") + ".py"]

@@ -41,6 +41,7 @@ def load(path: Path, options: LoadOptions | None = None) -> LoadedTemplate:
         raise TemplateError("There is no samconfig.toml or samconfig.yaml for --sam-env.", file=str(path))
     else:
         settings = read_settings(config, options.sam_env, is_earlier_reading=options.is_earlier_reading)
+        # The template that samconfig.toml names is used only if the user gave that file's folder.
         is_chosen = settings.template and os.path.isdir(path) and os.path.samefile(path, config.parent)
         template = path / settings.template if is_chosen else path
         loaded = _configured(_load(template, options, settings.warnings), settings)
@@ -92,11 +93,11 @@ def _load_data_file(path: Path, options: LoadOptions, sam_warnings: list[str]) -
     document = parse(body, str(path))
     sections = members(document.data)
     if "Resources" not in sections:
-        if "artifacts" in sections:
+        if "artifacts" in sections:  # CDK's manifest.json
             stack = choose_stack(path.parent, options.stack)
             loaded = _template(read_bytes(stack.template), stack.template, options)
             return replace(loaded, name=stack_name(stack.name), region=stack.region)
-        if "service" in sections or "provider" in sections:
+        if "service" in sections or "provider" in sections:  # serverless.yml
             composed = composed_parameters(path.parent, partial(_service_name, options))
             return load_service(
                 parse(body, str(path), old_booleans=False), path.parent, replace(options, composed=composed)
@@ -105,7 +106,7 @@ def _load_data_file(path: Path, options: LoadOptions, sam_warnings: list[str]) -
             folders = ", ".join(str(members(each).get("path")) for each in members(sections.get("services")).values())
             reason = f"Deploy each service by itself, after those whose outputs it needs: {folders[:1_000]}."
             raise TemplateError(reason, file=str(path))
-        if "app" in sections:
+        if "app" in sections:  # cdk.json
             raise TemplateError("This is a CDK project; run cdk synth and give cdk.out.", file=str(path))
         reason = "This is not a template: it has neither Resources, as CloudFormation's, nor service, as Serverless's."
         raise NotATemplateError(reason, file=str(path))
@@ -139,6 +140,7 @@ def _template(
     files = ProjectFiles(path.parent)
     document = with_includes(written, files) if "AWS::Include" in text else written
     document, parameters = with_nested_stacks(document, files, options.parameters, is_read=options.reads_nested)
+    # `text` is sent to the API. Unchanged YAML goes as it was written, and anything else as compact JSON.
     if document is not written or text.lstrip().startswith("{"):
         text = json.dumps(document.data, separators=(",", ":"), ensure_ascii=False)
     if options.stage:

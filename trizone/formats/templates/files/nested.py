@@ -57,6 +57,7 @@ def with_includes(document: TemplateDocument, files: ProjectFiles) -> TemplateDo
 
 
 def _read_none(*_: object) -> NestedFile:
+    """Refuse every nested stack. This replaces `_NestedFiles.read` when the parent is loaded without them."""
     raise UnreadError("This or another nested stack has an error.")
 
 
@@ -153,6 +154,7 @@ def _included(node: Any, path: TemplatePath, files: ProjectFiles, work: WorkAllo
         content = files.data(location)  # as in AWS, it cannot include another
         work.spend(path, steps=0, characters=len(json.dumps(content)))
         del result["Fn::Transform"]
+        # A list or scalar replaces the node, if that has no other keys. A mapping is merged into it.
         if not isinstance(content, dict) and content is not None and not result:
             return content
         if not isinstance(content, dict) or content.keys() & result.keys():

@@ -43,7 +43,7 @@ def check_tool(path: Path, endpoint: str) -> None:
         advice = _TERRAFORM
     elif any(name in _PULUMI_FILES or (name.startswith("Pulumi.") and name.endswith(".yaml")) for name in names):
         advice = _PULUMI
-    elif path.name in SST_CONFIGS and b"$config" in read_bytes(path):
+    elif path.name in SST_CONFIGS and b"$config" in read_bytes(path):  # SST 2 has the same file, without `$config`
         advice = _SST
     else:
         return
@@ -51,7 +51,7 @@ def check_tool(path: Path, endpoint: str) -> None:
 
 
 def sst_output(config: Path) -> Path:
-    """Return the cloud assembly beside the settings of SST 2. Raises TemplateError."""
+    """Return the folder of templates that SST 2 builds next to its configuration file. Raises TemplateError."""
     if not os.path.isdir(output := config.parent / _SST_OUTPUT):
         raise TemplateError(f"This SST 2 project has no {_SST_OUTPUT} yet; run `npx sst build`.", file=str(config))
     return output

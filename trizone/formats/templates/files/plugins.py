@@ -2,6 +2,9 @@
 
 It reads the variables of serverless-dotenv-plugin, and the seeds (files of initial items) of serverless-dynamodb.
 Other plugins that may affect tables or triggers get a warning.
+
+Settings are read through the `${...}` variables of serverless.yml. `variables.attempt` resolves one value, and
+`variables.deep` all that is nested in it too. For a variable without a value, both give {UNRESOLVED: [name, reason]}.
 """
 
 from __future__ import annotations
@@ -91,6 +94,7 @@ def seed_files(variables: ServerlessVariables, files: ProjectFiles) -> Iterator[
     if not chosen:
         start = members(variables.attempt(section.get("start")))
         chosen = _known(variables.attempt(start.get("seed")))
+    # The setting is either a list of categories with commas, or a mere switch, which selects them all.
     is_choice = isinstance(chosen, str) and chosen not in ("true", "false")
     wanted = [each.strip() for each in chosen.split(",")] if is_choice else list(categories)
     for category in wanted:

@@ -1,4 +1,7 @@
-"""Finds the project that a template belongs to, and computes fingerprints that tell it from other projects."""
+"""Finds the project that a template belongs to, and computes fingerprints that tell it from other projects.
+
+A deployment sends the fingerprints along, so that commands can notice that a stack came from another project.
+"""
 
 from __future__ import annotations
 

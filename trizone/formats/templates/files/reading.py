@@ -73,10 +73,10 @@ def stack_name(text: str) -> str:
 
 
 def read_bytes(path: Path) -> bytes:
-    """Read a file, but no more than shows that it exceeds `MAX_BYTES`, even in UTF-16. Raises TemplateError."""
+    """Read a file. An oversized one is cut, but stays long enough for the parser to refuse it. Raises TemplateError."""
     try:
         with path.open("rb") as file:
-            return file.read(2 * MAX_BYTES + 3)
+            return file.read(2 * MAX_BYTES + 3)  # the limit in UTF-16, a byte order mark, and one byte more
     except (OSError, ValueError) as error:
         raise TemplateError(f"The file cannot be read: {getattr(error, 'strerror', error)}.", file=str(path)) from None
 
@@ -85,14 +85,15 @@ class ProjectFiles:
     """The files that a template in `folder` may refer to.
 
     They must be under `root`: the template's Git repository, else the current folder if it contains the template, else
-    the template's own folder.
+    the template's own folder. With `old_booleans`, words such as `yes` and `off` are booleans, as in YAML 1.1.
     """
 
     def __init__(self, folder: Path, *, old_booleans: bool = True) -> None:
         self.folder = folder
         self.warnings: list[str] = []
         real = folder.resolve()
-        home = Path(os.path.realpath(os.path.expanduser("~")))  # holds credentials, and may be a repository
+        # Never widen the root to the home folder or above, even if that is a Git repository: it holds credentials.
+        home = Path(os.path.realpath(os.path.expanduser("~")))
         above = [each for each in (real, *real.parents[:-1]) if not home.is_relative_to(each)]
         current = Path.cwd() if Path.cwd() in above else real
         self.root = next((each for each in above if os.path.exists(each / ".git")), current)
@@ -101,7 +102,7 @@ class ProjectFiles:
         self._bytes = 0
 
     def beside(self, path: Path) -> ProjectFiles:
-        """Return the same project's files, as the template at `path` names them."""
+        """Return a `ProjectFiles` with the same root, which resolves names relative to the file `path`."""
         files = ProjectFiles(path.parent, old_booleans=self._old_booleans)
         files.root = self.root
         return files

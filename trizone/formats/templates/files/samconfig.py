@@ -54,7 +54,8 @@ def find_config(project: Path) -> Path | None:
 def read_settings(file: Path, environment: str, *, is_earlier_reading: bool = False) -> SamSettings:
     """Return an environment's settings. Raises TemplateError.
 
-    `is_earlier_reading` reads the parameters as Trizone did up to 0.5, without the quirks of the SAM CLI.
+    `is_earlier_reading` reads the parameters as Trizone did up to 0.5, without the quirks of the SAM CLI. A stack that
+    was deployed then may have its tables' names from that reading.
     """
     environments = _environments(file)
     if (settings := environments.get(environment)) is None:
@@ -205,7 +206,7 @@ class _PairReader:
                     found[last_key] = _unquoted(match[3])
             elif not last_key:
                 raise TemplateError(f"Expected KEY=VALUE; {advice}.", self._path)
-            elif match[0].strip("\\,"):
+            elif match[0].strip("\\,"):  # a stray word, other than a separator or a line continuation
                 self._warnings.append(f"As in SAM, a word after the value of {last_key} is dropped; {advice}.")
         return found
 

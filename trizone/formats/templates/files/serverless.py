@@ -3,6 +3,7 @@
 The CloudFormation template has the service's `resources`, its functions, and a mapping for each DynamoDB stream event.
 `variables.py` resolves the variables, and leaves a mark for each one without a value. Such a mark is an error in a part
 that may hold a table. Any other unresolved part is a "gap", which is left out with a warning.
+The resolver's `attempt` resolves one value, and its `deep` all that is nested in it too.
 """
 
 from __future__ import annotations
@@ -96,7 +97,8 @@ class _ServiceCompiler:
             is_read=self._options.reads_nested,
         )
         template = joined.data
-        # The functions' variables often hold secrets, and only the command that runs the handlers needs them.
+        # `body` is sent to the cluster, so serialise it before adding the local parts. They have the functions'
+        # environment variables, which often hold secrets, and which only the command that runs the handlers needs.
         body = json.dumps(template, separators=(",", ":"), ensure_ascii=False)
         for name, own in self._local.items():
             if name in template["Resources"]:
@@ -175,6 +177,7 @@ class _ServiceCompiler:
         for key, declaration in declared.items():
             if has_unknown_key or is_unresolved(found.get(key)):
                 members(declaration).pop("Default", None)
+        # A user's parameter that only supplied a Serverless variable is not passed on to the stack.
         given = {
             key: each
             for key, each in self._options.parameters.items()
@@ -240,7 +243,7 @@ class _ServiceCompiler:
                 resources[name] = _overlaid(resources[name], extension, levels=2)  # replaces whole properties
         for name, resource in list(resources.items()):
             self._require(resource, ("Resources", name), place_of(resources, name))
-            if resource == "" or _only_adds(resource):
+            if resource == "" or _only_adds(resource):  # an empty value is how the user does without a part
                 del resources[name]
         for resource in map(members, resources.values()):
             if "DependsOn" in resource:

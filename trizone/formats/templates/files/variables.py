@@ -89,6 +89,7 @@ class ServerlessVariables:
     def optional(self, variable: str) -> Any:
         """Return a variable's value as if None were its fallback, also after an error."""
         try:
+            # These are two choices: the variable, and then the literal null.
             return self._variable(f"${{{variable}}}, null")
         except TemplateLimitError:
             raise
@@ -172,7 +173,9 @@ class ServerlessVariables:
     def _fallback_first(self, expression: str) -> Any:
         """Resolve a variable without other stacks' outputs and Compose's parameters, and only if that fails with them.
 
-        Earlier versions of Trizone knew neither, so a deployed table may have its name from a fallback.
+        Earlier versions of Trizone knew neither, so a deployed table may have its name from a fallback. Preferring
+        those sources now would rename the table, which replaces it. So the first pass only collects their values in
+        `_deferred`, and warns if one differs from the result. Only the outermost variable makes the second pass.
         """
         outer = self._deferred
         deferred: dict[str, Any] = {}
@@ -223,7 +226,7 @@ class ServerlessVariables:
                     continue
             colon = next((at for at in _outermost(choice, 0) if choice[at] == ":"), len(choice))
             match = _SOURCE.fullmatch(choice[:colon])
-            if not match or match[1] == choice:
+            if not match or match[1] == choice:  # a number or a bare word, which names no source
                 return number_or_text(choice)
             source = match[1]
             argument = self._unquoted(match[2] or "")
