@@ -133,6 +133,7 @@ def _panel(
     lines = [10.0**power for power in range(decades + 1)] if is_logarithmic else [0, _round_up(highest)]
 
     def height_of(value: float) -> float:
+        """Return a bar's height in pixels. A logarithmic axis begins at 0.1, one decade below its first line."""
         return PANEL * ((math.log10(value) + 1) / (decades + 1) if is_logarithmic else value / lines[-1])
 
     yield f'<g font-weight="bold">{_text(LEFT, base - PANEL - 10, title)}</g>'

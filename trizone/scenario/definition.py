@@ -20,7 +20,10 @@ _Seconds = Annotated[float, Meta(gt=0, le=3600)]
 
 
 class Expectations(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """The `[expect]` section of a scenario file. A call is *abandoned* if the client gives up retrying it."""
+    """The `[expect]` section of a scenario file. A call is *abandoned* if the client gives up retrying it.
+
+    A limit that is None is not checked.
+    """
 
     write_pause_under: _Seconds | None = None
     read_pause_under: _Seconds | None = None

@@ -3,6 +3,8 @@
 Each item's writes are replayed from its value at the start. A write without a reply may or may not have been applied,
 so the replay yields a set of possible results. A *call* is the list of attempts at one request: the first and its
 retries. Items are compared as canonical bytes, and `_ABSENT` stands for a missing item.
+
+Only attempts whose outcome is "done" or "unknown" can have had an effect, and of those, the unknown ones are `failed`.
 """
 
 from __future__ import annotations
@@ -112,6 +114,7 @@ def audit(calls: Sequence[Sequence[CallAttempt]], tables: Mapping[str, TableCont
     for (name, key), writes in by_item.items():
         writes.sort(key=lambda each: each.attempt.began)
         is_start_known = tables[name].start.is_whole or key in starts[name]
+        # An acknowledged Put or Delete replaces the whole item, so its value at the start is then not needed.
         if is_start_known or any(each.kind != "Update" and not each.attempt.failed for each in writes):
             start = starts[name].get(key, _ABSENT)
             end = stored[name].get(key, _ABSENT)

@@ -46,6 +46,8 @@ class Experiment:
     The caller sets faults through `lease` or by its own means, records them in `chronicle`, and may add to `checks`.
     `cluster` and `router` are clients, and `status` is the cluster's status at the start. `variables` override the AWS
     environment variables.
+
+    The lease ends its faults if this process dies. Entering also deletes the tables that killed runs have left.
     """
 
     def __init__(self, endpoint: Endpoint, variables: Mapping[str, str] = {}) -> None:
@@ -96,11 +98,11 @@ class Experiment:
                 workload.finish()
                 self.end()
                 self.chronicle.say("Checking the data.")
-                self.checks[:0] = workload.checks(expect)
+                self.checks[:0] = workload.checks(expect)  # they come first in the report
 
     def begin(self, progress: Callable[[], str]) -> None:
         """Start the run's clock, watch the status, and print `progress` now and then. `workload` does this itself."""
-        self._watch()
+        self._watch()  # the baseline with which later statuses are compared
         self.chronicle.began = time.monotonic()
         self.chronicle.say(f"The run begins on {self.router.endpoint}.")
         self._threads = [
@@ -118,7 +120,7 @@ class Experiment:
     def await_recovery(self, timeout_s: float = RECOVERY_TIMEOUT_S) -> str:
         """Wait until the cluster is whole and its replicas have caught up. Return "", or on timeout what is wrong."""
         deadline = time.monotonic() + timeout_s
-        first_whole = None
+        first_whole = None  # the first healthy status; replicas must reach its log positions, a target that stays fixed
         while True:
             try:
                 status = self.cluster.status()

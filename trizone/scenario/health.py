@@ -1,4 +1,8 @@
-"""Derives a cluster's health, and the events of a scenario's report, from the cluster's status. Pure."""
+"""Derives a cluster's health, and the events of a scenario's report, from the cluster's status. Pure.
+
+A process is *silent* if it did not answer when the status was collected. A partition is "rebuilding" while its set of
+replicas changes, and its `epoch` rises with each election. Auto-admin is the control plane.
+"""
 
 from __future__ import annotations
 
@@ -52,7 +56,7 @@ class StatusChanges:
     """
 
     def __init__(self) -> None:
-        self._leaders: dict[int, tuple[int, str]] = {}
+        self._leaders: dict[int, tuple[int, str]] = {}  # the last known (epoch, leader's name), by partition
         self._silent_since: dict[str, float] = {}
         self._down: set[str] = set()
         self._repairs: set[str] = set()
@@ -73,6 +77,7 @@ class StatusChanges:
         moving = {each.partition for each in status.partitions if each.state == "rebuilding"}
         failing = {number for each in status.problems if each.state in _REPAIRS for number in each.partitions}
         if not status.silent:
+            # Only now does a missing leader prove anything. New partitions, which never had one, do not count.
             failing |= {each.partition for each in status.partitions if not each.leader} & self._leaders.keys()
         return bool(failing - moving)
 
@@ -91,6 +96,7 @@ class StatusChanges:
         """Yield an event for each node that took over the leadership of partitions."""
         gained: Counter[str] = Counter()
         for each in status.partitions:
+            # The default lets a partition's first leader be recorded without counting as a change.
             epoch, leader = self._leaders.get(each.partition, (-1, each.leader))
             if each.leader and each.epoch > epoch:
                 self._leaders[each.partition] = each.epoch, each.leader

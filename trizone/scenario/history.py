@@ -91,6 +91,7 @@ def seen(began: float, ended: float, operation: str, body: bytes, reply: bytes |
     """Interpret one HTTP request and its reply. `reply` is None if the client got none."""
     response = _object(reply or b"")
     error = NO_REPLY if reply is None else str(response.get("__type", "")).rpartition("#")[2]
+    # A cancelled transaction has a code for each action. One final refusal among them makes a retry pointless.
     codes = [each["Code"] for each in response.get("CancellationReasons", ()) if each["Code"] != "None"]
     outcomes = {_outcome(code) for code in codes or [error]}
     outcome = "refused" if "refused" in outcomes else outcomes.pop()
@@ -159,7 +160,8 @@ def calls_of(requests: Iterable[SeenRequest]) -> list[list[CallAttempt]]:
             # A program's own retry of a transaction gets a new token from its SDK.
             content = (attempt.operation, attempt.request | {"ClientRequestToken": None})
             waiting = open_calls.setdefault(orjson.dumps(content, option=orjson.OPT_SORT_KEYS), [])
-            # The end of an unknown attempt is not the client's: it may have timed out earlier.
+            # A retry must begin after the previous attempt has ended. That is not required after an unknown outcome,
+            # because the client may have timed out and retried before the proxy recorded the end.
             call = next(
                 (each for each in waiting if each[-1].outcome == "unknown" or each[-1].ended <= attempt.began), None
             )

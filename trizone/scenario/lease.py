@@ -29,7 +29,9 @@ class FaultLease:
         self._path = f"{LEASES_PATH}/{self.name}"
 
     def __enter__(self) -> Self:
-        self._router.faults("GET")  # its refusals say how to allow faults, or to sign as an admin
+        # Probe step by step, so that each refusal gets the right message. First, faults must be allowed for this user,
+        # which the router's own error explains. Then the router must know of leases, and last, auto-admin.
+        self._router.faults("GET")
         try:
             self.living()
         except RefusedError:
@@ -45,7 +47,7 @@ class FaultLease:
 
     def __exit__(self, *_: object) -> None:
         self._renewing.stop()
-        with suppress(ClientError):  # they end with the lease anyway
+        with suppress(ClientError):  # the faults end anyway when the lease expires
             self.clear()
 
     def renew(self) -> list[FaultStatus]:

@@ -27,11 +27,12 @@ def check_deployment(scenario: Scenario, experiment: Experiment) -> None:
         if other.fault.kind in (*STRIKES, "lose-region") or is_for_all_tables(other.fault):
             raise CommandError(f"The cluster is degraded by fault {other.id}, {other.fault}. See trizone fault list.")
     for _, fault in scenario.timeline:
-        if fault.kind == "wrong-clock" and status.clocks:
+        if fault.kind == "wrong-clock" and status.clocks:  # the status lists only the clocks that are wrong
             raise CommandError("A clock is wrong already, and a second one could delete data. See trizone status.")
         if fault.table is None:
             _ask(experiment, fault, [fault])
         elif fault.kind in LEADER_KINDS:
+            # It will hit whichever node leads the table by then, so every node must be able to carry it out.
             nodes = (each.name for each in status.processes if each.role == "storagenode")
             _ask(experiment, fault, [replace(fault, node=node, table=None, index=None, key=None) for node in nodes])
 
@@ -45,6 +46,7 @@ def check_faults(
     """
     status = experiment.cluster.status()
     for _, fault in scenario.timeline:
+        # A fault that is meant for the workload, or would affect all tables, is set once for each of these tables.
         copies = for_tables(fault, tables, status) if is_for_workload(fault, is_shared=True) else [fault]
         if not copies and not more_may_come:
             raise CommandError(f"The fault {fault} fits none of the workload's tables; name another table or index.")
@@ -70,7 +72,7 @@ def _check_strikes_end(scenario: Scenario, status: Status) -> None:
                     f"A running cluster must recover before {fault} strikes another zone; let {earlier} end within the "
                     "scenario, with its option seconds."
                 )
-        if fault.kind == "restart":
+        if fault.kind == "restart":  # it ends an earlier kill or freeze of its node
             endless = [each for each in endless if each.kind not in STOP_KINDS or each.node != fault.node]
         elif fault.seconds is None or fault.seconds > scenario.seconds:
             endless.append(fault)

@@ -61,7 +61,7 @@ def run_program(
             proxy = stack.enter_context(RecordingProxy(str(router.endpoint), port, gate.before_request))
         threading.Thread(target=proxy.serve_forever, args=(POLL_S,), daemon=True).start()
         stack.callback(proxy.shutdown)
-        stack.callback(gate.opened.set)
+        stack.callback(gate.opened.set)  # after an error, release the requests that the gate still holds
 
         def goes_on() -> bool:
             """Release the program's first request, and return whether the program still runs."""
@@ -88,7 +88,7 @@ def run_program(
         requests = proxy.history()  # after the reads, so that it has every write that they saw
     calls = calls_of(requests)
     items = audit(calls, tables, chronicle.began) if audits else ItemAudit()
-    if exit_code is None:  # the stop has broken the last requests
+    if exit_code is None:  # the program had to be killed, so do not count the requests that this cut off
         requests = [each for each in requests if each.ended <= stopped]
     _count_traffic(chronicle, requests, calls)
     run = ScenarioRun(scenario, chronicle.began, timeline.ended, exit_code, timeline.spans, requests, calls, items)
@@ -133,8 +133,10 @@ class _RequestGate:
     def before_request(self, operation: str, body: bytes) -> None:
         """Note the tables that the request changes. If it reads or writes items, wait until the gate is open."""
         with suppress(ApiError, LookupError, TypeError, AttributeError):  # the cluster will refuse a malformed one
+            # `seen` only parses the request here, so it gets no times and no reply.
             for attempt in seen(0, 0, operation, body, None).attempts:
                 self.tables |= attempt.changed_tables
+        # Only operations on items have `members`, a function that lists the items of a request.
         if operation in DYNAMODB.specs and DYNAMODB.specs[operation].members:
             self._requested.set()
             self.opened.wait()

@@ -39,11 +39,13 @@ class RecordingProxy(ThreadingHTTPServer):
         )
         self.before = before
         self.requests: list[SeenRequest] = []
+        # The start time, operation and body of the request that each connection's handler is forwarding.
         self.in_flight: dict[object, tuple[float, str, bytes]] = {}
         self.recorded_bytes = 0
 
     def history(self) -> list[SeenRequest]:
         """Return the requests so far. Those in flight count as having no reply."""
+        # A request that ends between these two copies is in both, never in neither. Its start time identifies it.
         waiting = list(self.in_flight.values())
         finished = list(self.requests)
         now = time.monotonic()
@@ -88,7 +90,8 @@ class _Forwarder(BaseHTTPRequestHandler):
         if len(sent) < int(length):
             self.close_connection = True
             return
-        if self.command == "PUT" or self.path.startswith(MAPPINGS_PATH):  # triggers' own requests are not judged
+        # Requests that manage stream triggers (Lambda's event source mappings) are forwarded without being recorded.
+        if self.command == "PUT" or self.path.startswith(MAPPINGS_PATH):
             self._respond(self._forward(sent))
             return
         if coding := self.headers.get("content-encoding"):
@@ -99,6 +102,7 @@ class _Forwarder(BaseHTTPRequestHandler):
         began = time.monotonic()
         proxy.in_flight[self] = (began, operation, body)
         answer = self._forward(sent)
+        # Record the response's body, unless the client has hung up: for it, the request then had no reply.
         reply = answer[1] if answer and self._client_waits() else None
         proxy.requests.append(seen(began, time.monotonic(), operation, body, reply))
         proxy.recorded_bytes += len(body)

@@ -36,7 +36,7 @@ summary { cursor: pointer } figure { margin: 0; overflow-x: auto } svg { min-wid
 
 
 class RunReport(NamedTuple):
-    """All that is known of a finished run."""
+    """A finished run: its `checks` of the expectations, and the `chronicle` of its faults, events and traffic."""
 
     name: str
     description: str
@@ -47,7 +47,7 @@ class RunReport(NamedTuple):
 
     @property
     def result(self) -> str:
-        """The worst result of a check."""
+        """The run's verdict: "failed" if any check failed, "passed" if all passed, and otherwise "undecided"."""
         results = {each.result for each in self.checks}
         if "failed" in results:
             return "failed"
@@ -127,7 +127,7 @@ def _figures(interval: TrafficInterval) -> dict[str, float | None]:
         "retries": interval.retries,
         "median_ms": interval.latency_ms(0.5),
         "p99_ms": interval.latency_ms(0.99),
-        "longest_ms": interval.latency_ms(1),
+        "longest_ms": interval.latency_ms(1),  # the argument is a quantile
     }
 
 
@@ -147,6 +147,7 @@ def _history(chronicle: Chronicle) -> Iterator[tuple[float, str, str]]:
     """Yield the time, kind and text of each event and fault, unsorted."""
     yield from chronicle.events
     for each in chronicle.faults:
+        # `hits` is None for a fault that does not act on requests. `problem` is empty if it ran as planned.
         hits = "" if each.hits is None else f"requests affected: {each.hits:,}"
         parts = (f"{each.label}, until {each.ended:.2f} s", hits, each.problem)
         yield each.began, "fault", "; ".join(filter(None, parts))

@@ -25,13 +25,13 @@ def run_scenario(
     It uses the cluster at `endpoint`, or else a temporary one. The client is the program `command`, which reaches the
     cluster through a proxy on `port`. If `command` is empty, the client is the built-in workload.
     """
-    is_shared = endpoint is not None
+    is_shared = endpoint is not None  # the cluster is not this run's own, so others may be using it
     if is_shared and scenario.settings:
         raise CommandError(f"{scenario.name} has settings, which cannot be given to a running cluster; remove them.")
     try:
         with Experiment(endpoint) if endpoint else _on_temporary_cluster(scenario) as experiment:
             if is_shared:
-                if scenario.is_shipped:
+                if scenario.is_shipped:  # Trizone's own scenarios name the zones and nodes of a default cluster
                     scenario = with_cluster_names(scenario, experiment.status)
                 check_deployment(scenario, experiment)
             if command:
@@ -40,12 +40,13 @@ def run_scenario(
                 run_program(experiment, scenario, command, port, is_shared=is_shared, dynamodb_only=dynamodb_only)
             else:
                 _run_workload(experiment, scenario, is_shared=is_shared)
-    except ClientError as error:  # exit code 1 is for verdicts
+    except ClientError as error:  # it would exit with code 1, which here must mean that a check did not pass
         raise CommandError(str(error)) from None
     return experiment.report(scenario.name, scenario.description)
 
 
 def _run_workload(experiment: Experiment, scenario: Scenario, *, is_shared: bool) -> None:
+    """Play the scenario's faults while the built-in clients run. The faults are validated once the tables exist."""
     with experiment.workload(scenario.expect, partial(check_faults, scenario, experiment)) as tables:
         timeline = FaultTimeline(scenario, experiment, lambda: tables, is_shared=is_shared)
         timeline.follow()

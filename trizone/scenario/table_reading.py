@@ -1,6 +1,9 @@
 """Reads a program's tables before and after a scenario's faults, so that `durability` can check its writes.
 
 Nothing is read in between, because such reads would use up faults that are meant for the program.
+
+A `TableStart` has the items that were read beforehand, and says whether they are the whole table. A *call* is the list
+of the program's attempts at one request.
 """
 
 from __future__ import annotations
@@ -23,6 +26,7 @@ BATCH_KEYS_MAX = 100
 
 def read_starts(router: DynamoClient, names: Iterable[str]) -> dict[str, TableStart]:
     """Scan the beginning of each table, without waiting for one that is throttled."""
+    # An `interactive` client gives up when it is throttled, where others retry without limit.
     with closing(DynamoClient(router.endpoint, router.variables, interactive=True)) as reader:
         return {name: _start_of(reader, name) for name in names}
 
@@ -46,8 +50,8 @@ def read_results(
 ) -> Iterator[tuple[str, TableContent]]:
     """Yield each written table's name, with the final values of only those items that the program wrote.
 
-    Tables with a time to live are skipped. `is_shared` means that the cluster existed before the run, so that its
-    tables may not have been empty at the start.
+    Tables with a time to live are skipped, because an expired item would look like a lost write. `is_shared` means
+    that the cluster existed before the run, so that its tables may not have been empty at the start.
     """
     creations = (call[-1] for call in calls if call[-1].operation == "CreateTable" and call[-1].outcome == "done")
     created = {name for each in creations for name in each.changed_tables}

@@ -1,4 +1,9 @@
-"""Decides which tables, nodes and zones a scenario's faults apply to. Pure."""
+"""Decides which tables, nodes and zones a scenario's faults apply to. Pure.
+
+The *workload* is the scenario's client, and the table name `WORKLOAD` stands for all its tables. A fault in
+`LEADER_KINDS` hits one node: given a table, that table's leader. A *shipped* scenario comes with Trizone, and is
+written with the names of a default local cluster.
+"""
 
 from __future__ import annotations
 
@@ -33,6 +38,7 @@ def is_for_workload(fault: Fault, *, is_shared: bool) -> bool:
 def for_tables(fault: Fault, tables: Sequence[str], status: Status) -> list[Fault]:
     """Return a copy of the fault for each of the tables that it fits, but only one if it targets a leader."""
     if fault.index or fault.kind == "stale-index":
+        # Only tables with a matching index fit. The status names an index's partitions "TABLE/INDEX".
         indexes = (each.table.partition("/") for each in status.partitions)
         fitting = {table for table, _, index in indexes if index and fault.index in (None, index)}
     else:
@@ -58,7 +64,7 @@ def with_cluster_names(scenario: Scenario, status: Status) -> Scenario:
 
 
 def _first_router(status: Status) -> str:
-    """Return the first router's name, or its address if that name means several."""
+    """Return the first router's name, or its address if a fault with that name would match several routers."""
     routers = sorted((each.name, each.address) for each in status.processes if each.role == "router")
     if not routers:
         return _SHIPPED_ROUTER

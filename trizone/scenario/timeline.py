@@ -88,6 +88,7 @@ class FaultTimeline:
 
     def _await_recovery(self, goes_on: Callable[[], bool]) -> bool:
         """Wait until the active strikes have ended and the cluster is healthy. Return whether that happened."""
+        # `Experiment.await_recovery` returns what is still wrong after the given seconds, or "" for a healthy cluster.
         if not self._is_striking() and not self._experiment.await_recovery(0.5):
             return True
         self._chronicle.mark("note", "The timeline waits for the cluster to recover.")
@@ -110,14 +111,16 @@ class FaultTimeline:
         try:
             added = [self._experiment.lease.add(each) for each in self._copies(fault)]
         except ClientError as error:
-            if isinstance(error, RefusedError) and not self._is_shared:  # nothing has checked the file before
+            # Faults are validated in advance for a shared cluster. Elsewhere a refusal means a mistake in the scenario.
+            if isinstance(error, RefusedError) and not self._is_shared:
                 raise CommandError(f"{self._scenario.name}: {error}") from None
             span.problem = str(error)
             return
         if not added:
             span.problem = "it fits no table that was created or written; name one in the file"
             return
-        span.label = str(replace(added[0].fault, table=fault.table))  # it names the node of a leader
+        # Show the cluster's version of the fault: for one on a table's leader, it names the node that was hit.
+        span.label = str(replace(added[0].fault, table=fault.table))
         self._active.append(_SetFault(fault, span, [each.id for each in added]))
 
     def _copies(self, fault: Fault) -> list[Fault]:
@@ -135,7 +138,7 @@ class FaultTimeline:
         if not self._active:
             return
         try:
-            known = {each.id: each for each in self._experiment.lease.renew()}
+            known = {each.id: each for each in self._experiment.lease.renew()}  # the reply lists this run's faults
         except ClientError:
             return
         for each in list(self._active):

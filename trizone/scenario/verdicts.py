@@ -38,7 +38,8 @@ class ScenarioRun:
 def checks_of(run: ScenarioRun) -> Iterator[ScenarioCheck]:
     """Yield the checks of the program's exit code, of the faults, and of each expectation.
 
-    A run that tests nothing fails: the program must meet every fault, and make the requests that are checked.
+    A run that tests nothing fails: every fault must take effect while the program runs, and the program must make the
+    requests that are checked. A program that was still running at the end has not failed.
     """
     expect = run.scenario.expect
     ending = "ran until the end" if run.exit_code is None else how_it_ended(run.exit_code)
@@ -47,6 +48,7 @@ def checks_of(run: ScenarioRun) -> Iterator[ScenarioCheck]:
     calls = [call for call in run.calls if call[0].began <= run.ended]
     for access, limit in (("write", expect.write_pause_under), ("read", expect.read_pause_under)):
         if limit is not None:
+            # A pause is a call's duration, with its retries. Without calls, `default=limit` makes the check fail.
             waits = [call[-1].ended - call[0].began for call in calls if call[0].access == access]
             observed = f"the longest of {len(waits)} took {max(waits):.2f} s" if waits else f"it made no {access}s"
             yield ScenarioCheck(
@@ -65,6 +67,8 @@ def checks_of(run: ScenarioRun) -> Iterator[ScenarioCheck]:
 
 def check_faults_took_effect(client: str, scenario: Scenario, spans: list[FaultSpan]) -> ScenarioCheck:
     """Check that each fault was set, lasted as long as it should, and affected a request if it acts on requests."""
+    # `spans` records the faults that were started, in the timeline's order, so any further ones never began.
+    # `hits` counts the affected requests, and is None for a fault that does not act on requests.
     missed = [f"{each.label}: {each.problem}" for each in spans if each.problem]
     missed += [f"no request matched {each.label}" for each in spans if each.hits == 0]
     missed += [f"it ended before {each.fault}" for each in scenario.timeline[len(spans) :]]
@@ -75,7 +79,7 @@ def check_faults_took_effect(client: str, scenario: Scenario, spans: list[FaultS
 def _item_check(name: str, expected: str, wrong: list[str], items: ItemAudit) -> ScenarioCheck:
     """Return a check that fails if an item is `wrong`.
 
-    Otherwise it is undecided if an item's initial value is unknown, and passes only if some item was checked.
+    Otherwise it is undecided (None) if an item's initial value is unknown, and passes only if some item was checked.
     """
     observed = f"{counted(items.checked, 'item')} checked"
     if wrong:

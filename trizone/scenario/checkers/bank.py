@@ -56,8 +56,9 @@ def bank_violations(found: Iterable[Item], bank: Bank) -> Iterator[str]:
     balances = [balance_of(account) for account in accounts]
     if sum(balances) != bank.accounts * OPENING:
         yield f"the accounts hold {balances}, in all {sum(balances)}"
-    booked = [OPENING] * bank.accounts
+    booked = [OPENING] * bank.accounts  # the balances that the receipts imply
     for transfer in bank.transfers:
+        # A transfer happened if its receipt exists: as an attribute of the source account, or as an item's id.
         happened = transfer.number in (accounts[transfer.source] if transfer.inner else items)
         if transfer.inner and (transfer.number in accounts[transfer.target]) is not happened:
             yield f"{transfer} happened on one side"

@@ -1,4 +1,9 @@
-"""Checks that one item's history is linearizable: that a single copy, doing one operation at a time, could give it."""
+"""Checks that one item's history is linearizable: that a single copy, doing one operation at a time, could give it.
+
+An operation's `found` is the value that its reply showed the item to have had, or `UNKNOWN`. Its `done` is True for
+success, False for a refusal, and None for an unknown outcome, in which case it `returned` at the time `FOREVER`.
+A "replace" is a put on the condition that the item has the value `expected`. A missing item has the value None.
+"""
 
 from __future__ import annotations
 
@@ -76,6 +81,7 @@ class _Search(OrderSearch[ItemOperation, Value]):
 
     def __init__(self, operations: Sequence[ItemOperation], initial: Value) -> None:
         super().__init__(operations, initial)
+        # Written strings that no operation ever saw or expected are interchangeable, so they all count as UNKNOWN.
         observed = {value for each in operations for value in (each.found, each.expected)}
         self._effects = [
             (
@@ -103,6 +109,7 @@ class _Search(OrderSearch[ItemOperation, Value]):
             if operation.returned < FOREVER and (operation.kind == "get" or operation.done is False):
                 yield at, value
                 return
+            # An operation of unknown outcome may be left out, so it is only worth trying if it changes the value.
             if operation.returned < FOREVER or new_value != value:
                 changes.setdefault(self._effects[at], (at, new_value))
         yield from changes.values()

@@ -81,7 +81,7 @@ class WorkloadCaller(DynamoClient):
         self._count_call(operation, made)
 
     def read(self, operation: str, **request: Any) -> WorkloadAttempt:
-        """Return the last attempt of a call whose failures have no effect."""
+        """Send a read with retries, and return only its last attempt: unlike writes, failed reads have no effect."""
         return list(self.attempts(operation, lambda: request))[-1]
 
     def pause_check(self, access: str, limit_s: float) -> ScenarioCheck:
@@ -110,7 +110,7 @@ class WorkloadCaller(DynamoClient):
         except ApiError as error:
             is_refusal = error.status == 400 and error.type != "TransactionInProgressException"
             attempt = WorkloadAttempt(began, self._chronicle.now(), False if is_refusal else None, {}, error.type)
-            # Reads of all accounts are meant to collide with transfers.
+            # The workload's transactional reads conflict with its own writes by design, so that counts as no error.
             if (operation, error.type) != ("TransactGetItems", "TransactionCanceledException"):
                 counted_error = error.type
         self._chronicle.traffic.count_request(attempt.ended, counted_error, is_retry=number > 1)
@@ -120,7 +120,8 @@ class WorkloadCaller(DynamoClient):
         """Count a finished call, and keep its attempts as evidence if its pause is the longest so far."""
         first, last = made[0], made[-1]
         self._chronicle.traffic.count_call(first.began, last.ended - first.began)
-        since = getattr(self._client, "failing_since", None) or first.began  # a pause outlasts an abandoned call
+        # If this thread's previous call was abandoned, the pause that began then is still going on.
+        since = getattr(self._client, "failing_since", None) or first.began
         self._client.failing_since = None if last.done else since
         access = "write" if operation in _WRITES else "read"
         seconds = last.ended - since

@@ -1,4 +1,9 @@
-"""Runs the clients of a scenario's built-in workload in threads, then reads their tables and checks the data."""
+"""Runs the clients of a scenario's built-in workload in threads, then reads their tables and checks the data.
+
+The put and counter clients detect lost and doubled writes. The register clients share one item, to test strong reads.
+The bank clients move money in transactions, each of which also writes a *receipt* item. All report to a
+`CheckEvidence`, whose `violate` fails its check, and whose `doubt` leaves the check undecided.
+"""
 
 from __future__ import annotations
 
@@ -95,7 +100,7 @@ class BuiltInWorkload:
         yield ScenarioCheck("abandoned", abandoned <= allowed, expected, f"{abandoned} of {self._caller.calls}")
 
     def _browse(self) -> None:
-        """Read a page and a batch, for the faults that affect only those."""
+        """Send a Query and a BatchGetItem, so that faults on such requests have something to hit. Ignore the data."""
         table = self._tables.items
         shelf = {"KeyConditionExpression": "shelf = :shelf", "ExpressionAttributeValues": {":shelf": {"N": "1"}}}
         self._caller.read("Query", TableName=table, IndexName=INDEX, Limit=5, **shelf)
@@ -115,6 +120,7 @@ class BuiltInWorkload:
         """Check the final balances against the receipts that the transfers wrote."""
         accounts = self._bank.settled_accounts(self._reader)
         keys = [key for key, _ in self._scan(ConsistentRead=True)]
+        # A scan is no snapshot. Reading the accounts again shows whether a late transfer took effect meanwhile.
         if accounts == self._bank.settled_accounts(self._reader):
             self._bank.audit(accounts, keys)
         else:

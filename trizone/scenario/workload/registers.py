@@ -50,7 +50,7 @@ class RegisterClients:
 
         with self._register() as register:
             for attempt in self._caller.attempts("PutItem", request):
-                if attempt.done is not False:
+                if attempt.done is not False:  # it succeeded (True), or its outcome is unknown (None)
                     register.operations.append(attempt.operation(client, "put", register.key, values[-1]))
 
     def get(self, client: str) -> None:
@@ -84,6 +84,8 @@ class RegisterClients:
     def _judge(self, register: _Register) -> None:
         """Check that the item's history is linearizable, and record the result."""
         try:
+            # Puts of unknown outcome are first dropped, or given an end if they were read, to keep the search small.
+            # The search returns None if it finds a valid order, and otherwise the evidence that there is none.
             if stuck := check_item(list(without_open_puts(register.operations))):
                 self._evidence.violate(f"no order fits the operations on {register.key}", stuck)
         except Undecided as error:

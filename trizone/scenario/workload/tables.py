@@ -53,7 +53,8 @@ def own_tables(
             lease.clear()  # a fault could prevent the deletion
         for name in tables:
             _delete(router, name, say)
-    remove_leftovers(router, lease, region, say)  # a run that was killed just before this one still had its lease then
+    # The clean-up at this run's start missed any run that had just been killed, because its lease had not expired yet.
+    remove_leftovers(router, lease, region, say)
 
 
 def remove_leftovers(router: RouterClient, lease: FaultLease, region: str, say: Callable[[str], None]) -> None:
@@ -64,7 +65,8 @@ def remove_leftovers(router: RouterClient, lease: FaultLease, region: str, say: 
         living = lease.living()
         orphans = [name for name, owner in owners.items() if owner not in living and _is_tagged(router, name, region)]
         if orphans:
-            time.sleep(4 * RENEWAL_INTERVAL_S)  # after a restart of auto-admin, running commands take new leases
+            # The control plane forgets all leases when it restarts. Give living runs time to renew theirs.
+            time.sleep(4 * RENEWAL_INTERVAL_S)
         for name in orphans:
             if owners[name] not in lease.living():
                 say(f"Deleting the table {name}, which an earlier run has left.")

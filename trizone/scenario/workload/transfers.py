@@ -47,6 +47,7 @@ class BankClients:
             return
         source, target = self._random.sample(range(self._bank.accounts), 2)
         amount = self._random.randint(1, 9)
+        # `transfer.number` is the receipt's key, and `inner=False` says that the receipt is an item of its own.
         transfer = BankTransfer(f"receipt-{number}", source, target, amount, inner=False, done=False)
         self._bank.transfers.append(transfer)
         receipt = {"Put": {"TableName": self._tables.items, "Item": key_of(transfer.number)}}
@@ -54,6 +55,7 @@ class BankClients:
         request = {"TransactItems": actions, "ClientRequestToken": str(uuid.uuid4())}
         for attempt in self._caller.attempts("TransactWriteItems", lambda: request):
             self._latest.append(f"{attempt}: move {amount} from account {source} to {target}, with {transfer.number}")
+            # `done` is None for an unknown outcome. A later refusal (False) does not rule out that attempt's effect.
             if attempt.done is not False:
                 transfer.done = attempt.done
         if transfer.done:
@@ -76,7 +78,7 @@ class BankClients:
         """Read the accounts. Raises ApiError while a transfer holds one of them, or its receipt."""
         responses = reader.call("TransactGetItems", TransactItems=self._gets)["Responses"]
         for transfer in self._bank.transfers:
-            if transfer.done is None:
+            if transfer.done is None:  # it may still be committing; this read then fails, and the caller retries
                 reader.call("TransactGetItems", TransactItems=[_get(self._tables.items, transfer.number)])
         return [each["Item"] for each in responses if "Item" in each]
 

@@ -1,7 +1,10 @@
 """The workload's clients that detect lost and doubled writes.
 
 Each item has only one writer, which therefore knows its value. A write without a clear reply is *uncertain*: it may
-take effect at any later time, or never.
+take effect at any later time, or never. An attempt's `done` is then None; it is False if the write was refused.
+
+Each client records its acknowledged and uncertain writes in a `Ledger`, which gives the values that an item may have.
+`driver.py` calls `step` repeatedly during the run, and `audit` with the result of a final scan.
 """
 
 from __future__ import annotations
@@ -76,7 +79,7 @@ class PutClient:
 
 
 class CounterClient:
-    """A client that increments a counter. After an uncertain add it takes the next one, whose value is exact again."""
+    """A client that increments a counter. After an uncertain add it moves to another, so that checks stay exact."""
 
     def __init__(self, caller: WorkloadCaller, table: str, lost: CheckEvidence, doubled: CheckEvidence) -> None:
         self._caller = caller
@@ -89,7 +92,7 @@ class CounterClient:
         self._number = 0
 
     def step(self) -> None:
-        """Add once, and judge the sum that the add met."""
+        """Increment the counter, and check its previous value against the increments so far."""
         key = f"counter-{self._number}"
         adds = self._last_adds.setdefault(key, deque(maxlen=SHOWN_ADDS))
         request = {
