@@ -56,7 +56,7 @@ from trizone.operator_tools.backup.stacks import copy_stacks
 from trizone.toolkit.client.cluster_client import ClusterClient
 
 STACK_READS_MAX: Final = 5
-"""The most attempts to read the stacks. A transient failure or a changed table causes another. The last one counts."""
+"""The most attempts to read the CloudFormation stacks while no table changes. After that, the last result is used."""
 RUNNING_S: Final = 3 * COPY_AGAIN_S
 """A cluster whose latest state is older than this counts as stopped."""
 
@@ -119,6 +119,7 @@ async def _create(admin: AdminConnection, store: ObjectStore, name: str, setting
     if name.startswith(LATEST):
         raise CommandError(f"Names that begin with {LATEST} are reserved for latest states; choose another.", code=1)
     client = await checked_client(admin, store)
+    # Give the cluster its folder in the archive, unless the catalog already names one.
     new_root = ArchiveRoot(new_root_name(admin.cluster_id, SystemRandom().bytes(4)))
     own = await admin.records.change(ROOTS, OWN, lambda stored: stored or new_root) or new_root
     await _check_free(store, own.name, name)
@@ -152,15 +153,16 @@ async def _check_free(store: ObjectStore, root: str, name: str) -> None:
 
 
 async def _definitions(rows: RelayedRows, settings: RouterSettings, now: float) -> tuple[CatalogCopy, str]:
-    """Return the catalog with the stacks, and why those are missing if they are.
+    """Return a copy of the catalog with the CloudFormation stacks, and the reason if those are missing (else "").
 
-    Both are of one moment, so that no stack claims more than its tables have.
+    Stacks are stored outside the catalog. So they are read again if a table or mapping has changed meanwhile:
+    otherwise a stack could record a change that its table in the copy lacks.
     """
     unlock = unlock_with(settings, SystemClock(), SystemRandom())
     for _ in range(STACK_READS_MAX):
         copy = copy_of(rows.topology, now, settings.region)
         for table in copy.tables:
-            if table.key_refusal:
+            if table.key_refusal:  # the key service refuses the table's encryption key
                 raise CommandError(f"Nothing was backed up. Table {table.name}: {table.key_refusal.message}", code=1)
         stacks: dict[str, StackCopy] = {}
         problem = ""
@@ -234,7 +236,7 @@ async def _was_taken_over(store: ObjectStore, entry: CatalogFile, topology: Topo
     """
     root = ROOTS.get(topology.records, OWN)
     listed = BACKUPS.all(topology.records).values()
-    if (restored := RESTORED_FROM.get(topology.records, entry.root)) is not None:
+    if (restored := RESTORED_FROM.get(topology.records, entry.root)) is not None:  # the time of that restore
         latest = (await latest_state(store, entry.root)).copy
         return latest is None or latest.time <= max(restored, now - RUNNING_S)
     # A restore by release 288832b left no such record. Its only trace is the other cluster's backups in the catalog.
@@ -247,4 +249,4 @@ def _lies_in(backup: Backup, root: str) -> bool:
 
 async def _delete_records(admin: AdminConnection, keys: Collection[str]) -> None:
     for key in keys:
-        await admin.records.change(BACKUPS, key, lambda _: None)
+        await admin.records.change(BACKUPS, key, lambda _: None)  # changing a record to None deletes it

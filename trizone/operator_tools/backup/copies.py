@@ -90,7 +90,7 @@ async def checked_client(admin: AdminConnection, store: ObjectStore) -> ArchiveC
 
 
 async def cluster_time(admin: AdminConnection) -> float:
-    """Return the region's agreed time, or this machine's while there is none."""
+    """Return the Unix time on which the cluster's clocks agree, or this machine's if the cluster cannot tell it."""
     if not (await admin.topology()).enabled(Feature.AGREED_TIME):
         return time.time()
     return await ArchiveClient(admin.client, admin.cluster_id).agreed_time() or time.time()
@@ -103,9 +103,9 @@ def own_root(topology: Topology) -> str:
 
 
 async def cluster_backups(store: ObjectStore, name: str = "") -> list[CatalogFile]:
-    """Return all clusters' backups, or those with this name. One that cannot be read may be a stray file.
+    """Return all clusters' backups, or those with this name. An entry without a `copy` is damaged, or a stray file.
 
-    To save memory, the list of all lacks the bodies of stacks.
+    Without a name, the contents of the backups' CloudFormation stacks are dropped, to save memory.
     """
     entries = []
     for key in sorted([each.key async for each in store.list(CATALOGS)]):
@@ -119,7 +119,7 @@ async def cluster_backups(store: ObjectStore, name: str = "") -> list[CatalogFil
                 if not name:
                     bare = {stack: replace(each, body=b"") for stack, each in copy.stack_copies.items()}
                     copy = replace(copy, stack_copies=bare)
-                if root in ("", copy.root):
+                if root in ("", copy.root):  # ignore a file that lies in another cluster's folder
                     entries.append(CatalogFile(key, found, copy.root, copy))
     return entries
 

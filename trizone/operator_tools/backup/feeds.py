@@ -29,7 +29,7 @@ DISABLED_BY_RESTORE: Final = "A cluster restore has disabled it; enable it to se
 
 
 def disabled_destinations(table: Table, translation: Translation) -> tuple[KinesisDestination, ...]:
-    """Return the table's Kinesis destinations for its restored definition."""
+    """Return the table's Kinesis destinations with new ARNs. The active one, which has a `stream`, is disabled."""
     off = (
         replace(each, status="DISABLED", description=DISABLED_BY_RESTORE, stream=None) if each.stream else each
         for each in table.destinations
@@ -56,7 +56,7 @@ def list_replicas(former: Table, restored: Table, listing: RestoreListing, aws: 
         if region == aws.region or is_replica(restored, region):
             continue
         name = f"{region} of {restored.name}"
-        if former.journal is not None:
+        if former.journal is not None:  # it was a strongly consistent global table
             detail = "left out; only an empty table can become strongly consistent, so copy the items into a new one"
             listing.add("replica", name, "left out", detail)
             continue
@@ -95,7 +95,11 @@ class MappingRestore:
             listing.add("mapping", name, "disabled", "disabled; to enable it:", command)
 
     def _translated(self, former: EventSourceMapping) -> EventSourceMapping:
-        """Return the mapping to store. It keeps its UUID, unless this cluster still has it for the former stream."""
+        """Return the mapping to store: disabled, and with this cluster's ARNs.
+
+        It keeps its UUID, unless a mapping of another stream has that here. It then gets a derived one, which a
+        repeated restore finds and uses again.
+        """
         records = self._rows.topology.records
         text = self._translation.apply(msgspec.json.encode(former).decode())
         new = replace(msgspec.json.decode(text, type=EventSourceMapping), enabled=False)
@@ -120,7 +124,7 @@ class MappingRestore:
         """Store the mapping, or return why that is refused. Once enabled, it gets every change since the restore."""
         try:
             check_room(self._rows.topology.records, new)
-            await ProgressTable(self._rows, new.uuid).create({})
+            await ProgressTable(self._rows, new.uuid).create({})  # its reading progress, with no shard's position yet
             await self._rows.changes.change_record(MAPPINGS, new.uuid, partial(_unless_stored, new))
         except ApiError as error:
             if error.status >= 500:

@@ -320,7 +320,11 @@ async def _only_former_cluster(store: ObjectStore, own: str, location: str) -> C
 
 
 def _tables_at(copy: CatalogCopy, at: int | None, now: float, listing: RestoreListing) -> list[Table]:
-    """Return the tables that may have existed then. A creation in the future is from a wrong clock."""
+    """Return the tables that may have existed at the time `at`, and list the others as left out.
+
+    A creation time beyond `horizon` is impossible, even with the tolerance `JUMP_MS`. It comes from a wrong clock, and
+    says nothing about the table's age, so that table is kept.
+    """
     horizon = max(min(now, copy.time) * 1000, at or 0) + JUMP_MS
     tables = [table for table in copy.tables if at is None or not at < table.created * 1000 <= horizon]
     if copy.tables and not tables:
@@ -343,7 +347,7 @@ def _is_needed(topology: Topology, definition: Table) -> bool:
             "with the same archive.",
             code=1,
         )
-    return existing is None or bool(existing.loading)
+    return existing is None or bool(existing.loading)  # a table is `loading` until its restore job has filled it
 
 
 def _begin_times(topology: Topology, ids: dict[str, str], now: float) -> dict[str, float]:
@@ -366,6 +370,7 @@ def _definition(table: Table, began: float, translation: Translation) -> Table:
         )
         new = replace(new, streams=(stream,), stream_attachments=attached)
     # Keep only the auto scaling settings of the table's own region, under that region's new name.
+    # The settings for writes apply to all regions, and have the region "".
     regions = {"": "", translation.former.region: translation.present.region}
     own = (each for each in table.scaling if each.dimension.region in regions)
     return replace(
@@ -443,6 +448,7 @@ async def _start_job(admin: AdminConnection, plan: _Plan, source: ArchivedPeriod
     new = Job(RESTORE, 0, definition.name, await cluster_time(admin)).with_details(restore)
     key = restore_job_id(definition.table_id)
     job = await admin.records.change(JOBS, key, partial(_unless_started, new))
+    # If this run's job was the one stored, and has an intact source, delete any earlier run's note of damage.
     if not damage and job is not None and job.started == new.started:
         await admin.records.change(FALLBACKS, definition.table_id, lambda _: None)
     return key

@@ -37,7 +37,7 @@ def restored_stack(stack: Stack, translate: Callable[[str], str], regions: tuple
     text = msgspec.json.encode(replace(stack, input=replace(stack.input, template=""))).decode()
     new = msgspec.json.decode(translate(text), type=Stack)
     new.input.template = stack.input.template
-    new.revision = ""
+    new.revision = ""  # marks it as not stored in this cluster yet
     former_region, present_region = regions
     if former_region != present_region:
         _change_region(new, former_region, present_region)
@@ -47,7 +47,11 @@ def restored_stack(stack: Stack, translate: Callable[[str], str], regions: tuple
 
 
 def _change_region(stack: Stack, former: str, present: str) -> None:
-    """Swap the two regions, so that a stack never takes its own region for a replica that it may delete."""
+    """Swap the former and the present region in the records of the stack's global tables.
+
+    The present region may have been one of their replicas. If it stayed recorded as one, a later update could try to
+    delete that replica, which is now the table itself.
+    """
     swapped = {former: present, present: former}
 
     def is_elsewhere(resource: StackResource) -> bool:
@@ -67,7 +71,7 @@ def _change_region(stack: Stack, former: str, present: str) -> None:
     stack.resources = {name: each for name, each in stack.resources.items() if is_elsewhere(each)}
     stack.replaced = list(filter(is_elsewhere, stack.replaced))
     for table in tables_of(stack):
-        for definition in (table.definition, *table.earlier):
+        for definition in (table.definition, *table.earlier):  # `earlier` ones remain from an unfinished update
             swap(definition)
 
 
@@ -77,7 +81,10 @@ def tables_of(stack: Stack) -> list[StackResource]:
 
 
 def redeployment(stack: Stack, site: Site, exports: Mapping[str, str]) -> Redeployment:
-    """Return what the stack's template and parameters would change on this site. An unsettled stack is not examined."""
+    """Return what deploying the stack's template and parameters would change in `site`, the restored cluster.
+
+    A stack whose last operation has left unfinished work is not examined.
+    """
     if stack.status not in SETTLED:
         return Redeployment([])
     scope = StackScope(stack.name, site.region, site.account_id, stack.id)
@@ -89,6 +96,7 @@ def redeployment(stack: Stack, site: Site, exports: Mapping[str, str]) -> Redepl
             parse(stack.input.template), scope, stack.input.parameters, exports.get, site.local_tables(stack)
         )
         for name in template.resources:
+            # `new` is the planned record, `old` that of the existing resource, and `is_new` means creating one.
             new, old, is_new, _ = decide(stack, template, name, values_of(resources, site), "", site)
             resources[name] = new
             if is_new and new.type in TABLE_TYPES:

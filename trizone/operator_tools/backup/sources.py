@@ -51,7 +51,7 @@ async def backups_of(store: ObjectStore, copy: CatalogCopy) -> dict[str, Backup]
     deleted: set[str] = set()
     for root, table in sorted(tables | live):
         folder = TableFolder(store, root, table)
-        deleted |= {each.name for each in await folder.retirements()}
+        deleted |= {each.name for each in await folder.retirements()}  # the markers that deleted backups leave
         if (root, table) not in live:
             continue
         unlisted = set(await folder.backup_names()) - set(stored.values())
@@ -63,7 +63,10 @@ async def backups_of(store: ObjectStore, copy: CatalogCopy) -> dict[str, Backup]
 
 
 async def backup_choice(store: ObjectStore, backup: Backup) -> Choice:
-    """Choose a backup if its objects exist. An unfinished system backup may go back to its last intact time."""
+    """Choose a backup's data if all its objects exist.
+
+    If they do not, and the backup was never finished (is not `available`), choose the last intact moment before it.
+    """
     assert backup.source is not None
     check = TableCheck(TableFolder(store, backup.source.root, backup.source.table), read_data=False)
     with contextlib.suppress(NotArchivedError):
@@ -81,7 +84,7 @@ async def newer_objects_warning(store: ObjectStore, root: str, table: Table, tim
     folder = TableFolder(store, root, table.id)
     stored = await names_in(store, folder.data, OBJECT)
     newest, manifest, damaged = await folder.find_manifest()
-    count = sum(name > newest for name in stored)
+    count = sum(name > newest for name in stored)  # the names of objects and manifests sort by age
     latest = manifest.times.calendar_time(manifest.latest)
     if damaged or not count or not 0 < latest < (time or FOREVER):
         return ""
@@ -119,7 +122,7 @@ class TablePast:
         return await self.choose_with(TableCheck(self._folder, read_data=read_data))
 
     async def choose_with(self, check: TableCheck) -> Choice:
-        """Do as `choose`, without reading again what this check of the table's folder knows."""
+        """Choose like `choose`, but with an existing checker, which remembers the objects that it has verified."""
         if self._time is None:
             return await self._choose_until(check, FOREVER)
         manifest = (await self._folder.find_manifest()).manifest
@@ -140,6 +143,7 @@ class TablePast:
         wanted = max([*held, *(each for each in moments if each <= limit)], default=0)
         in_window = periods[-1].last if periods else 0
         source = await self._last_intact(check, manifest, in_window, limit)
+        # `found.name` is the newest intact manifest, or "". `found.damaged` lists newer ones that cannot be read.
         if has_recovery and not (found.name or found.damaged):
             check.damage[self._folder.manifests] = MISSING
         # A damaged or missing manifest may have listed later changes.

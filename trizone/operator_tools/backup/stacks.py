@@ -1,4 +1,8 @@
-"""Copies CloudFormation stacks for a cluster backup, and restores them as the owners of their restored tables."""
+"""Copies CloudFormation stacks for a cluster backup, and restores them as the owners of their restored tables.
+
+Stacks are rows of an internal table. A stack's record of a table has a `logical_id` (its name in the template), a
+`physical_id` (its TableName) and a `fixed_id` (its TableId). `stack.input.hide` masks secret parameters in a message.
+"""
 
 from __future__ import annotations
 
@@ -77,7 +81,10 @@ class StackRestore:
         self._stacks: dict[str, Stack] = {}  # those of this cluster, by name
 
     async def add_all(self, stacks: list[Stack], time_ms: int | None, now: float) -> None:
-        """Add the stacks. With a time, one that is younger and has no restored table is left out."""
+        """Store the backed-up stacks in this cluster, and list the outcome of each.
+
+        In a restore to the time `time_ms`, a stack that was created later is left out, unless it owns a restored table.
+        """
         await InternalRows(self._rows, "stacks", "group", STACKS).create_table(Feature.STACKS)
         self._stacks = {each.name: unpack(each.body, Stack) async for each in stack_rows(self._rows)}
         present = self._translation.present.region
@@ -111,7 +118,7 @@ class StackRestore:
         if outputs is not None:
             stack.outputs = outputs
         if own is not None:
-            stack.revision = own.revision
+            stack.revision = own.revision  # saving is a compare-and-set on the revision
             stack.is_protected = own.is_protected
         reason = self._conflict(stack) or await self._save(stack)
         if reason:

@@ -2,6 +2,9 @@
 
 Secret keys are encrypted with a cluster's key file, so they are encrypted again for the new cluster. A restored table
 gets a new stream, so the stream ARNs in policies are translated.
+
+A stream's *label* is the timestamp that ends its ARN. `translation.labels` maps (table name, former label) to the new
+label. `listing` collects the outcomes and warnings that the restore reports.
 """
 
 from __future__ import annotations
@@ -74,8 +77,8 @@ async def add_users(
     labels = {name: label for (name, _), label in translation.labels.items() if name in pending}
     for user in users:
         if (stored := topology.users.get(user.id)) is None:
-            await _put(admin, _translated(user, translation), version=0)
-        elif stored.user.created != user.created:
+            await _put(admin, _translated(user, translation), version=0)  # 0: the user must not exist yet
+        elif stored.user.created != user.created:  # another user of that name, not one from an earlier run
             listing.add("user", user.name, "kept", "not restored, because this cluster has its own")
         else:
             corrected = _without_lost_streams(stored.user, labels, topology, translation)

@@ -6,6 +6,9 @@ Each cluster has a folder in the archive, its `root`. The report has a `Finding`
     window          a table's point-in-time recovery window
     cluster backup  a named copy of the catalog, with a backup of each table
     latest state    the copy of the catalog that a cluster keeps current
+
+A table's *manifest* lists its archived objects. `find_manifest` gives the newest intact one, whose `name` is empty if
+there is none, and the keys of any newer `damaged` ones. A `CatalogFile` has no `copy` if it cannot be read.
 """
 
 from __future__ import annotations
@@ -256,7 +259,7 @@ class ArchiveCheck:
             restorable = "yes"
         elif intact:
             restorable = "partly"
-        shown = found.manifest.times.shown
+        shown = found.manifest.times.shown  # converts a period from the archive's own clock to calendar time
         return Finding(
             root, "window", table.name, "", "", window and shown(window), restorable, tuple(map(shown, intact))
         )
@@ -275,7 +278,7 @@ class ArchiveCheck:
         return Finding(entry.root, "cluster backup", "", entry.name, entry.full_name, _moment(copy), tables)
 
     async def _latest_state(self, entry: CatalogFile, *, is_running: bool) -> Finding | None:
-        """Check both copies of a latest state. Release 288832b wrote only one, and no region in it."""
+        """Check a latest state, which is stored twice. An early release stored it once, and without a `region`."""
         has_marker = await has_folder(self._store, entry.root)
         copy = entry.copy
         if is_running and copy is None and not has_marker and not self._checks:
@@ -325,7 +328,7 @@ class ArchiveCheck:
         for table in (each for each in copy.tables if each.id in damaged):
             past = TablePast(self._store, copy.root, table, backups, None)
             choice = await past.choose_with(self._check(copy.root, table.id))
-            if choice.problem not in ("", NOTHING):
+            if choice.problem not in ("", NOTHING):  # any other problem describes damage
                 return True
         return False
 

@@ -55,6 +55,7 @@ def container_arguments(words: Sequence[str]) -> list[str]:
         arguments.append(f"--set=page_origins={','.join(command.origins)}")
     _say(f"Trizone runs in place of DynamoDB Local, and ignored {', '.join(command.ignored) or 'nothing'}.")
     _say(f"The tables are in {data}." if data else "It runs with -inMemory: the tables are lost when it stops.")
+    # Tell the cluster that it stands in for DynamoDB Local, and whether -sharedDb was given.
     os.environ[START_VARIABLE] = IMITATES_SHARED if command.shared else IMITATES
     return arguments
 
@@ -69,9 +70,10 @@ def awaited_lines(port: int) -> str:
 
 
 def _data_directory(command: JavaCommand) -> Path:
-    """Choose the data directory: inside -dbPath, unless only /data has a volume.
+    """Choose the data directory, preferring a place on a volume so that the data outlasts the container.
 
-    It is a subfolder, so that no other file is touched.
+    The first choice and the default is -dbPath, resolved as in DynamoDB Local's image. The others are under /data.
+    The data goes into a subfolder, so that no other file is touched.
     """
     base = HOME if Path.cwd() == WORKING_DIRECTORY else Path.cwd()
     folder = base / command.db_path
@@ -84,7 +86,7 @@ def _data_directory(command: JavaCommand) -> Path:
             raise CommandError(f"{problem}; {advice}.")
         _say(f"WARNING: {problem}, so THE TABLES ARE LOST when the container is removed; {advice}.")
         data = SPARE_FOLDER
-    elif SPARE_FOLDER.exists() and not data.exists():
+    elif SPARE_FOLDER.exists() and not data.exists():  # an earlier start has put the tables there
         _say(f"WARNING: This container began without {data}, so THE TABLES ARE LOST when it is removed; replace it.")
         data = SPARE_FOLDER
     database_files = (file for place in (folder, data.parent) for file in place.glob("*.db"))

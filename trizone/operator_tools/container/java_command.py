@@ -45,7 +45,7 @@ class JavaCommand:
 def is_java_command(words: Sequence[str]) -> bool:
     """Return whether these arguments are for `java`. Trizone's own begin with a command, -h, --help or --version."""
     first = words[0] if words else ""
-    if first == "java" or re.match(r"-[^-]{2}", first):
+    if first == "java" or re.match(r"-[^-]{2}", first):  # a long option with one dash, such as -jar
         return True
     return first.startswith("--") and any("dynamodblocal" in word.lower() for word in words)
 
@@ -71,7 +71,7 @@ def read_java_command(words: Sequence[str]) -> JavaCommand:
             raise CommandError(f"There is no flag -{name}. Did you mean -{_BY_LOWER_CASE[meant[0]]}?")
         elif word != "java":
             command.ignored.append(word.partition("=")[0])  # a property's value may be a password
-    if command.in_memory and command.db_path:  # of the two readings, this one loses no data
+    if command.in_memory and command.db_path:  # the flags contradict each other, so obey the one that keeps data
         command.in_memory = False
         command.ignored.append("-inMemory (because of -dbPath)")
     return command

@@ -1,4 +1,7 @@
-"""Authentication settings for the routers of `trizone up`, and the rules for the key file's location."""
+"""Authentication settings for the routers of `trizone up`, and the rules for the key file's location.
+
+The key file encrypts the users' secret access keys, which the cluster stores. `credentials` is a file of users.
+"""
 
 from __future__ import annotations
 
@@ -31,9 +34,9 @@ def access_of(auth: str, cluster_id: str, data: Path, key_file: Path | None, cre
     path = Path(named or default_key_file(cluster_id)).absolute()
     if path.resolve().is_relative_to(data.resolve()):
         raise CommandError(f"The key file {path} must not lie in the data directory, whose secrets it encrypts.")
-    keyring_at(path, SystemRandom())
+    keyring_at(path, SystemRandom())  # creates the file if it is missing, and checks that it can be read
     file = "" if credentials is None else str(credentials.absolute())
-    mode: Literal["off", "warn", "enforce"] = "enforce"
+    mode: Literal["off", "warn", "enforce"] = "enforce"  # `auth`, narrowed for the type checker
     if auth == "off":
         mode = "off"
     elif auth == "warn":

@@ -51,7 +51,7 @@ def _wait_for(child: int, pipe: int) -> int:
         return 0
     _, status = os.waitpid(child, 0)
     code = os.waitstatus_to_exitcode(status)
-    if code <= 0:
+    if code <= 0:  # a signal or a clean stop; after an error, the child has printed its own message
         print("Trizone was stopped before it was ready.", file=sys.stderr)
     return max(code, 1)
 

@@ -38,9 +38,11 @@ class ConsoleListener:
     """
 
     def __init__(self, port: int | None, endpoint_port: int, *, enforces: bool, host: str = HOST) -> None:
+        # 0 means any free port. It is used if the endpoint's port is privileged, or was itself requested as 0.
         preferred = endpoint_port + PORT_OFFSET if endpoint_port > _PRIVILEGED_PORT_MAX else 0
         self.socket = _listen(host, port, preferred)
         self.url = f"http://{HOST}:{self.socket.getsockname()[1]}"
+        # Whoever opens the link with the token is signed in with these credentials. Without one, there is no such link.
         has_credentials = os.environ.get("AWS_ACCESS_KEY_ID") and os.environ.get("AWS_SECRET_ACCESS_KEY")
         self.token = secrets.token_urlsafe() if enforces and has_credentials else ""
 

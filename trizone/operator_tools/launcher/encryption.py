@@ -2,6 +2,8 @@
 
 Tables are encrypted with the keys of either a local file or KMS. cluster.json (`ClusterFile`) records the choice, so
 that a later start with the wrong keys is refused. `root` is the data directory, which may hold several regions.
+
+In that record, `encryption_key` is the id of the key file's first key, and is empty unless a key file has been used.
 """
 
 from __future__ import annotations
@@ -33,7 +35,9 @@ def with_key_file(directory: DataDirectory, cluster: ClusterFile, options: UpOpt
         if options.encrypt or named:
             raise CommandError("Choose either a key file (--encrypt, --encryption-key-file) or kms_endpoint.")
         overridden(Settings(cluster_id="-"), {"kms_endpoint": endpoint})  # raises if the URL is malformed
-        return replace(cluster, uses_kms=not cluster.encryption_key)  # auto-admin knows which service the tables need
+        # A cluster that has used a key file keeps that record, so that one start with KMS does not lock its file out.
+        # Auto-admin, the control plane, knows which key service the existing tables need.
+        return replace(cluster, uses_kms=not cluster.encryption_key)
     # The recorded choice that applies: this cluster's, or else that of a sibling region.
     known = cluster
     if not (cluster.encryption_key or cluster.uses_kms or named):

@@ -6,6 +6,8 @@ files, runs `trizone router|storagenode|autoadmin --config FILE`, restarts proce
 The command line calls `up`; with several regions, `regions.py` runs one `Launcher` for each. A *member* is the
 description of one process, and a `Child` supervises it. A storage node is a *spare* child: the cluster works without
 it, so one that cannot use its data is only *unfit*, and is retried.
+
+Before clients are let in, it may deploy a *stack* (a CloudFormation template) and load a *seed* (initial items).
 """
 
 from __future__ import annotations
@@ -335,7 +337,7 @@ class Launcher:
         the seed failed.
         """
         logs = [LogTail(child.command.name, child.command.log, say) for child in self._children.values()]
-        logs.append(LogTail("launcher", self._log, lambda _: None))
+        logs.append(LogTail("launcher", self._log, lambda _: None))  # only to rotate it; nothing is echoed
         tails = Tasks().restarting("log_tail", lambda: follow(logs))
         self._write_log("info", f"starting at {self.endpoint}")
         tasks = [asyncio.create_task(self._supervise(child)) for child in self._children.values()]
@@ -436,6 +438,7 @@ class Launcher:
         Auto-admin never counts them as live. This runs until the start cancels it.
         """
         while True:
+            # Look only if the start is still waiting a whole interval after the routers became ready.
             routers_serve = all(process.role != "router" for process in waiting)
             await asyncio.sleep(REMOVED_CHECK_INTERVAL_S)
             if not routers_serve:

@@ -51,7 +51,7 @@ class LogTail:
             with self._path.open("rb") as file:
                 size = file.seek(0, os.SEEK_END)
                 self._offset = min(self._offset, size)
-                file.seek(max(self._offset, size - READ_BYTES_MAX))
+                file.seek(max(self._offset, size - READ_BYTES_MAX))  # of a larger backlog, read only the end
                 content = self._rest + file.read(READ_BYTES_MAX)
         except FileNotFoundError:
             return

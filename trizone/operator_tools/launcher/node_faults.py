@@ -34,6 +34,7 @@ async def serve_node_faults(cluster_id: str, nodes: Mapping[str, Child]) -> Asyn
         A killed node gets SIGKILL and is not restarted, and a frozen one gets SIGSTOP. A node that this launcher did
         not start cannot be killed. It can be frozen, because the transports hold back a frozen node's messages anyway.
         """
+        # `killable` only asks whether those nodes could be killed. Nothing happens to them.
         if unknown := (stopped.killed | stopped.killable) - nodes.keys():
             return FaultReply(error=f"trizone up did not start the node {min(unknown)}; use freeze.")
         for name, child in nodes.items():

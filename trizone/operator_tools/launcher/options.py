@@ -88,6 +88,7 @@ def check_inputs(options: UpOptions, folders: Sequence[Path]) -> None:
         check_installed()
     if options.stack and not os.path.exists(options.stack[0]):
         raise CommandError(f"The template {options.stack[0]} does not exist.")
+    # The seed, a path with initial items, is loaded only once and into the first region. Later it need not exist.
     if is_due(options.seed, folders[0]) and not os.path.exists(options.seed or ""):
         raise CommandError(f"The seed {options.seed} does not exist.")
     _check_encoding(options, folders)
@@ -96,6 +97,7 @@ def check_inputs(options: UpOptions, folders: Sequence[Path]) -> None:
 def check_options(options: UpOptions, folders: Sequence[Path]) -> None:
     """Check that a cluster can start in each of `folders`. Raises CommandError."""
     check_inputs(options, folders)
+    # Build a storage node's settings with dummy names, only to get the sizes after defaults and --set.
     sizes = {name: value for name, value in options.settings.items() if name in SIZE_SETTINGS}
     node = overridden(StorageNodeSettings(cluster_id="-", name="-", zone="-", data="-"), sizes)
     new_nodes = 0
@@ -138,6 +140,7 @@ def _check_plain_cache(options: UpOptions, auth: str) -> None:
 
 def _check_space(folder: Path, nodes: int, admins: int, settings: StorageNodeSettings) -> None:
     """Raise CommandError unless the folder's disk has room for the first start of these processes."""
+    # Ballast is disk space that a process reserves, so that it can still start when the disk is full.
     per_node = SEGMENTS_AT_START * settings.log_segment_bytes + node_ballast_bytes(settings.log_segment_bytes)
     needed = nodes * per_node + admins * ADMIN_BALLAST_BYTES + settings.disk_reserve_bytes + OTHER_FILES_BYTES
     existing = next(path for path in (folder, *folder.parents) if os.path.exists(path))

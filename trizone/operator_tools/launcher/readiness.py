@@ -21,7 +21,8 @@ async def http_get(address: str, path: str, *, https: bool = False) -> bytes | N
         async with asyncio.timeout(TIMEOUT_S):
             reader, writer = await asyncio.open_connection(host, int(port), ssl=_unverified() if https else None)
             try:
-                lines = f"Host: {address}\r\nConnection: close\r\nx-trizone-health: 1\r\n"  # see HEALTH_HEADER
+                # The last header gets status 200 even from a router that imitates DynamoDB Local's error for GET /.
+                lines = f"Host: {address}\r\nConnection: close\r\nx-trizone-health: 1\r\n"
                 writer.write(f"GET {path} HTTP/1.1\r\n{lines}\r\n".encode())
                 answer = await reader.read()
             finally:
@@ -62,7 +63,10 @@ async def is_ready(process: ProcessRecord, nodes: int) -> bool:
 async def wait_until_ready(
     processes: Sequence[ProcessRecord], waiting: list[ProcessRecord], is_unfit: Callable[[str], bool] = lambda _: False
 ) -> None:
-    """Wait until all processes are ready, except those that `is_unfit` names. `waiting` tracks the remaining ones."""
+    """Wait until all processes are ready, except those for which `is_unfit` says that they will not start.
+
+    The list `waiting` is updated in place, so that the caller can report which processes are not ready yet.
+    """
     waiting[:] = processes
     while waiting:
         waiting[:] = [process for process in waiting if not is_unfit(process.name)]

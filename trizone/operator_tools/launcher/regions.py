@@ -3,6 +3,8 @@
 Each region lives in a folder of its own below the data directory, exactly as a cluster of `trizone up` does; beside
 them regions.json keeps the ports at which their replicators find each other. With `--only` one region is run by itself,
 so that regions can be stopped and started one by one.
+
+A *replicator* is the process that exchanges a region's changes to global tables with the other regions.
 """
 
 from __future__ import annotations
@@ -73,7 +75,7 @@ def _launcher(stack: ExitStack, path: Path, name: str, options: UpOptions, found
     console_port = options.console_port and options.console_port + position
     dax_port = options.dax_port and options.dax_port + position
     options = replace(options, region=name, console_port=console_port, dax_port=dax_port)
-    if position > 0:  # only the first region loads the seed and the stack
+    if position > 0:  # only the first region loads the initial items (--seed) and the template (--stack)
         options = replace(options, seed=None, stack=())
     if options.ephemeral:
         options = options.with_temporary_key(path / f"{name}.key")
@@ -130,6 +132,7 @@ def region_ports(path: Path, names: Sequence[str], endpoint: int) -> dict[str, R
         known = known_replicators(path)
         taken = {name: {"replicator": port} for name, port in known.items()}
         running = {name for name in known if DataDirectory(path / name).in_use()}
+        # A running region's port is in use, and must not be chosen anew. The result has the regions in `taken` too.
         chosen = ports.choose({name: ("replicator",) for name in names if name not in running}, taken, shared=True)
         # `names` come first, because commands use the first region in the file.
         replicators = {name: chosen[name]["replicator"] for name in (*names, *chosen)}

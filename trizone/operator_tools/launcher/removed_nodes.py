@@ -21,6 +21,7 @@ async def removed_nodes(members: Sequence[ProcessSpec]) -> list[StorageNodeSetti
     """
     nodes = [member.settings for member in members if isinstance(member.settings, StorageNodeSettings)]
     admins = [member.record.address for member in members if member.record.role == "autoadmin"]
+    # Ask only auto-admin, the control plane, for the catalog. Any node's settings will do for connecting to it.
     survey = await survey_as_operator(nodes[0], admins, ())
     removed = {node.node for node in common_pb2.CatalogUpdate.FromString(survey.catalog).nodes if node.removed}
     return [node for node in nodes if _id_in(Path(node.data)) in removed]

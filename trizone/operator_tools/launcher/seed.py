@@ -1,7 +1,8 @@
 """Prepares the cluster of `trizone up`: deploys a template (`--stack`) and loads initial items (`--seed`).
 
 Each step runs in a child process, while `EndpointGate` keeps clients away. Marker files in the data directory, `data`,
-record how far the seed has got, so that it is loaded only once.
+record how far the seed has got, so that it is loaded only once. The child writes `BEGUN_FILE` and `DONE_FILE`.
+`SERVED_FILE` replaces the first if the cluster serves clients before the seed is complete.
 """
 
 from __future__ import annotations
@@ -45,7 +46,8 @@ async def load(
 ) -> bool:
     """Load the seed in a child process, and return whether that succeeded. The child explains a failure.
 
-    If the template's options in `stack` ask for its own seeds, those are loaded.
+    `stack` is a template's path and options, as words of a command line. With --seed among them, the child loads the
+    seed files that the template names.
     """
     arguments = [str(seed), str(data), endpoint, "append" if append else ""]
     if "--seed" in stack:

@@ -112,7 +112,7 @@ class Child:
         self._backoff = RestartDelay()
         self._process: asyncio.subprocess.Process | None = None
         self._stopping = asyncio.Event()
-        self._may_run = asyncio.Event()
+        self._may_run = asyncio.Event()  # cleared while an injected fault keeps the process down
         self._may_run.set()
         self._killed_on_purpose = False
         self._frozen = False
@@ -180,9 +180,9 @@ class Child:
             self._send(signal.SIGKILL if self._killed_on_purpose else signal.SIGSTOP)
         self._set_pid(self._process.pid)
         ended = asyncio.ensure_future(self._process.wait())
-        with guarding(self._process.pid):
+        with guarding(self._process.pid):  # makes sure that the child ends if the launcher dies
             await asyncio.wait([ended], timeout=STEADY_S)
-            if not ended.done():
+            if not ended.done():  # it has run steadily, so an earlier problem with its data is over
                 self.unfit = ""
             code = await ended
         self._set_pid(None)
@@ -220,7 +220,7 @@ class Child:
 
     async def stop(self, grace_s: float) -> None:
         """Terminate the process, kill it after `grace_s`, and wait for its exit."""
-        await self.hold(killed=False, frozen=False)
+        await self.hold(killed=False, frozen=False)  # end any fault first: a frozen process cannot handle SIGTERM
         self._stopping.set()
         process = self._process
         if process is None or process.returncode is not None:
@@ -236,7 +236,7 @@ class Child:
     def kill(self) -> None:
         """End the process at once."""
         self._stopping.set()
-        self._may_run.set()
+        self._may_run.set()  # wakes `run`, so that it can return
         self._send(signal.SIGKILL)
 
     def _send(self, number: signal.Signals) -> None:

@@ -1,4 +1,8 @@
-"""Creates the certificates of `trizone up --tls`, and names them in each process's settings."""
+"""Creates the certificates of `trizone up --tls`, and names them in each process's settings.
+
+The cluster has its own certificate authority. Each role gets a certificate for the connections inside the cluster, and
+the endpoint gets one with host names, for its clients' HTTPS.
+"""
 
 from __future__ import annotations
 

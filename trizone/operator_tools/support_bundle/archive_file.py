@@ -63,7 +63,7 @@ def _publish(draft: Path, path: Path) -> None:
     except OSError as error:
         if error.errno not in _NO_HARD_LINKS:
             raise
-        path.touch(0o600, exist_ok=False)
+        path.touch(0o600, exist_ok=False)  # without hard links, claim the name first, and then replace that empty file
         draft.replace(path)
 
 

@@ -44,7 +44,7 @@ async def attempt(work: Awaitable[_Answer], timeout_s: float) -> _Answer | NoAns
 async def in_thread(work: Callable[[], _Answer]) -> _Answer:
     """Run blocking work. Unlike that of `asyncio.to_thread`, a thread that hangs does not keep the program alive."""
     result: Future[_Answer] = Future()
-    result.set_running_or_notify_cancel()
+    result.set_running_or_notify_cancel()  # so that a timeout cannot cancel it, and a late result can still be set
 
     def run() -> None:
         try:

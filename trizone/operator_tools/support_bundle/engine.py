@@ -54,7 +54,7 @@ def write_support_bundle(
         files = summary_files(contents, now) | dict(sorted(contents.files.items()))
         write_archive(path, name, files, now)
     finally:
-        on_progress(NO_STATUS)
+        on_progress(NO_STATUS)  # clears the status line
     return WrittenBundle(path, contents.processes, sorted(contents.missing))
 
 

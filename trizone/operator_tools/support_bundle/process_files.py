@@ -1,4 +1,8 @@
-"""Adds one process's settings, metrics and version to a support bundle, and records what is missing."""
+"""Adds one process's settings, metrics and version to a support bundle, and records what is missing.
+
+A process normally sends all three in its *report*. A `NoAnswer` holds the reason why a source gave nothing. The
+*feature level* is a number that says which cluster features a process's version supports.
+"""
 
 from __future__ import annotations
 
@@ -33,7 +37,7 @@ def add_process(contents: BundleContents, folder: str, process: ProcessRecord, a
     if isinstance(report, NoAnswer):
         level = _add_substitutes(contents, folder, answers, report.reason)
         version = None
-        answered = isinstance(answers.scraped, bytes)
+        answered = isinstance(answers.scraped, bytes)  # its metrics port responded, so it is alive
     else:
         _add_report(contents, folder, report)
         version = report.version

@@ -30,7 +30,7 @@ def public_status(status: Status) -> dict[str, object]:
             replace(each, detail=_without_data(each.detail), remedy=_without_data(each.remedy))
             for each in status.problems
         ],
-        "silent": sorted(status.silent),
+        "silent": sorted(status.silent),  # the addresses that did not answer
     }
 
 
@@ -46,14 +46,15 @@ def iso_time(seconds: float) -> str:
 
 def _partition(partition: PartitionStatus) -> dict[str, object]:
     members: dict[str, object] = msgspec.to_builtins(partition)
-    del members["keys"]  # a split within an item collection lies at a sort key
-    members["range"] = [each[:HASH_DIGITS_SHOWN] for each in partition.range]
-    members["unsplittable"] = _without_data(partition.unsplittable)
+    del members["keys"]  # the partition's boundaries, which may contain an item's sort key
+    members["range"] = [each[:HASH_DIGITS_SHOWN] for each in partition.range]  # its first and last key hash
+    members["unsplittable"] = _without_data(partition.unsplittable)  # the reason why it cannot split
     return members
 
 
 def _job(job: Job) -> dict[str, object]:
     """Return a job without its checkpoints (they are keys) or its note and details, which may quote an imported row."""
+    # Show the failure code only if it looks like an error's name, which cannot be free text with data in it.
     has_code = job.state == "FAILED" and re.fullmatch(r"[A-Z][A-Za-z0-9]+", job.failure_code)
     return {
         "kind": job.kind,

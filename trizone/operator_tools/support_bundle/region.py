@@ -50,7 +50,7 @@ class _Surveyed(NamedTuple):
 
 
 class _Listed(NamedTuple):
-    """A router, and its `own_listen` if that is known."""
+    """A router to ask. Routers may share an endpoint, so `own_address` is one that reaches only it, if known."""
 
     process: ProcessRecord
     own_address: str
@@ -78,10 +78,10 @@ class RegionCollector:
         self._settings = None if isinstance(client.target, Endpoint) else client.settings
         if self._settings:
             operator_security(self._settings)  # raises now if the credentials are unusable
-        self._launched = client.launched_processes()
+        self._launched = client.launched_processes()  # those of `trizone up`; empty for other clusters
         self._cluster_id = self._settings.cluster_id if self._settings else ""
         self._transport: Transport | None = None
-        self._named: _ReachedRouter | NoAnswer | None = None
+        self._named: _ReachedRouter | NoAnswer | None = None  # None if the target names no router
 
     async def collect(self) -> None:
         """Ask all sources, and add their files."""
@@ -185,6 +185,7 @@ class RegionCollector:
     def _shares_process_with_router(self, process: ProcessRecord) -> bool:
         """Return whether this is a service of the test server, which has no report of its own."""
         named = self._named
+        # Only a cluster that runs in a single process reports no metrics.
         return isinstance(named, _ReachedRouter) and not named.report.metrics and named.report.pid == process.pid
 
     async def _report(self, process: ProcessRecord) -> ProcessReport:
@@ -214,7 +215,7 @@ class RegionCollector:
     async def _add_kept(
         self, region: str, part: str, read: _ReadKept, routers: Sequence[RouterClient], deadline: float
     ) -> None:
-        """Add one kind of records of all routers that `routers` lead to."""
+        """Add the file `part`.json, with the recent requests or audit records that `read` fetches from the routers."""
         if not routers:
             self._contents.lacks(region, part, "No router has given its report, so none was asked for its records.")
             return
@@ -247,7 +248,7 @@ class RegionCollector:
         return _ReachedRouter(router, report)
 
     async def _completed(self, process: ProcessRecord, report: ProcessReport | NoAnswer) -> ProcessAnswers:
-        """Replace a missing report by what older and dead processes offer."""
+        """Return the report, or for an old or dead process, what its settings file and its metrics port give."""
         if not isinstance(report, NoAnswer):
             return ProcessAnswers(report)
         target = self._client.target
@@ -258,7 +259,10 @@ class RegionCollector:
         return ProcessAnswers(report, scraped, settings)
 
     def _may_call(self, address: str, process: ProcessRecord) -> bool:
-        """Return False for a loopback address of another machine, where this one may have some other server."""
+        """Return whether `address` leads to the process from this machine.
+
+        A remote process's loopback address does not, and might reach an unrelated local server.
+        """
         target = self._client.target
         is_remote = isinstance(target, Endpoint) and not sources.is_loopback(target.address)
         return not sources.is_loopback(address) or (not is_remote and sources.is_loopback(process.address))

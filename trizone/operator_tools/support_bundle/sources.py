@@ -26,6 +26,7 @@ def router_of_cluster(routers: Sequence[RouterClient], cluster_id: str) -> Route
             errors.append(error)
         else:
             return router
+    # `routers` is empty if the caller has dropped all addresses, because they are another machine's loopback.
     raise errors[0] if errors else UnreachableError("It listens only on its own machine's loopback address.")
 
 
@@ -36,7 +37,10 @@ def report_through(router: RouterClient, timeout_s: float, address: str = "") ->
 
 
 def scraped_metrics(address: str, timeout_s: float) -> bytes:
-    """Return the start of /metrics, one byte past the limit. Raises OSError, HTTPException and UnreachableError."""
+    """Fetch /metrics. Raises OSError, HTTPException and UnreachableError.
+
+    It reads one byte more than `METRICS_BYTES_MAX`, so that the caller can tell whether the text was cut.
+    """
     with closing(http.client.HTTPConnection(address, timeout=timeout_s)) as connection:
         connection.request("GET", "/metrics")
         response = connection.getresponse()
