@@ -1,6 +1,7 @@
-"""What a cache for DAX clients asks a router besides DynamoDB's API, and the permissions involved. Pure.
+"""Defines the requests that the DAX cache sends to a router besides DynamoDB's API, and their permissions. Pure.
 
-Each question is a PUT of JSON to `PATH` and its class's name.
+The cache (`trizone.cache`) is a separate process that serves DAX clients. It signs its requests as a user of its own.
+Each request is a PUT of one of these structs as JSON, to `PATH` followed by the name of its class.
 """
 
 from __future__ import annotations
@@ -17,7 +18,7 @@ DAX_ACTIONS: Final = (
     *("dax:GetItem", "dax:BatchGetItem", "dax:Query", "dax:Scan", "dax:ConditionCheckItem"),
     *("dax:PutItem", "dax:UpdateItem", "dax:DeleteItem", "dax:BatchWriteItem"),
 )
-"""Those of AWS's service authorization reference for DAX that concern items."""
+"""The actions on items in AWS's service authorization reference for DAX."""
 CONTROL_ACTION: Final = "trizone:ControlCache"
 """No policy allows it: only admins flush a cache, advance its clock or read its statistics."""
 BUILT_IN_KEY: Final = "TRIZONECACHE00000000"
@@ -28,20 +29,20 @@ ListId = Annotated[int, Meta(ge=0, lt=2**53)]
 
 
 class StoreList(msgspec.Struct):
-    """Keep a list of attribute names. The answer is null."""
+    """A request to store a list of attribute names that DAX clients know by its `id`. The answer is null."""
 
     id: ListId
     names: list[str]
 
 
 class LoadList(msgspec.Struct):
-    """The answer is the names, or null."""
+    """A request for a list that `StoreList` has stored. The answer is the names, or null for an unknown id."""
 
     id: ListId
 
 
 class DescribeKeys(msgspec.Struct):
-    """The answer is DescribeTable's, with only the table's name, id and keys. It needs no storage node."""
+    """A request for only a table's name, id and keys, in DescribeTable's form. It needs no storage node."""
 
     table: str
 
@@ -62,11 +63,14 @@ class Authorize(msgspec.Struct):
 
 
 class DescribeAuth(msgspec.Struct):
-    """The answer is an `AccessDecision` about nobody."""
+    """A request for the router's authentication mode. The answer is an `AccessDecision` of which only `auth` counts."""
 
 
 class AccessDecision(msgspec.Struct):
-    """The router's mode, and the type and message of its refusal. An error in its place concerns the cache's user."""
+    """The router's authentication mode, and the error's type and message if it refuses the DAX client.
+
+    If the router answers with an error instead, that concerns the cache's own user and not the client.
+    """
 
     auth: Literal["off", "warn", "enforce"]
     refusal: tuple[str, str] | None = None

@@ -1,6 +1,10 @@
 """Loads settings from TOML files and the environment. Later files override earlier ones; variables override all.
 
 The environment variable TRIZONE_LISTEN stands for the setting `listen`, and so on; a list is written with commas.
+
+A parameter `kind` is the settings class of one service. Each file and each variable gives a *layer*, a pair of its
+source as error messages name it, and its values by setting. A layer with an empty source holds values that are not
+the user's explicit choice.
 """
 
 from __future__ import annotations
@@ -51,6 +55,7 @@ def read_closest_settings(kinds: Sequence[type[S]], paths: Sequence[str], enviro
     """Read settings of an unknown service as the first of `kinds` that knows most of them. Raises SettingsError."""
     layers = [(path, _table(_content(path), path)) for path in paths]
     given = ({name for _, layer in layers for name in layer}, set(environment_values(environment)))
+    # Prefer the class with the fewest unknown names in the files, and then with the fewest in the environment.
     kind = min(kinds, key=lambda each: [len(names - set(each.__struct_fields__)) for names in given])
     return _settings(kind, [*layers, *_from_environment(kind, environment)])
 
@@ -88,13 +93,13 @@ def _table(content: bytes, source: str) -> dict[str, Any]:
 
 
 def implied_by(explicit: dict[str, Any]) -> dict[str, Any]:
-    """The settings that follow from those that a user has set."""
+    """Return the implied settings: an explicit `partitions_per_table` is the default of the two related counts."""
     derived = {"partitions_per_provisioned_table", "partitions_per_throttled_table"} - explicit.keys()
     return dict.fromkeys(derived, explicit["partitions_per_table"]) if "partitions_per_table" in explicit else {}
 
 
 def _settings(kind: type[S], layers: Sequence[tuple[str, dict[str, Any]]]) -> S:
-    """Merge the layers; later ones win."""
+    """Merge the layers, of which later ones win, and validate the result. Raises SettingsError."""
     raw = {name: value for _, layer in layers for name, value in layer.items()}
     explicit = {name for source, layer in layers if source for name in layer}
     raw |= implied_by({name: raw[name] for name in explicit})
@@ -110,7 +115,7 @@ def _settings(kind: type[S], layers: Sequence[tuple[str, dict[str, Any]]]) -> S:
 
 
 def _from_environment(kind: type[S], environment: Mapping[str, str]) -> Iterator[tuple[str, dict[str, Any]]]:
-    """A layer for each variable that sets something of `kind`.
+    """Yield a layer for each variable that sets something of `kind`.
 
     Variables of other services are ignored, since services often share an environment. Raises SettingsError for a
     variable that no service knows.
@@ -158,7 +163,7 @@ def _value(text: str, hint: Any, variable: str) -> Any:
 
 
 def _sentence(kind: type[Settings], problem: str, layers: Sequence[tuple[str, dict[str, Any]]]) -> str:
-    """msgspec's "Expected `int`, got `str` - at `$.name`" as one sentence that names the source."""
+    """Reword msgspec's "Expected `int`, got `str` - at `$.name`" as one sentence that names the source."""
     problem, _, place = problem.partition(" - at ")
     member = re.split(r"[.\[]", place.strip("`").removeprefix("$").removeprefix("."))[0]
     if problem.startswith("Object contains unknown field "):
@@ -185,7 +190,7 @@ def _source(name: str, layers: Sequence[tuple[str, dict[str, Any]]]) -> str:
 
 
 def problem_text(problem: str) -> str:
-    """msgspec's message as part of a sentence, with a description in place of each pattern."""
+    """Reword msgspec's message as part of a sentence, with a description in place of each pattern."""
     for pattern, form in FORMS.items():
         problem = problem.replace(f"`str` matching regex {pattern!r}", form)
     return f"{problem[0].lower()}{problem[1:].replace('`', '')}"

@@ -1,4 +1,4 @@
-"""What a request costs, as a value.
+"""Computes the capacity units that a request has consumed, from the reply of a storage node.
 
 A partition's leader measures a request once, and its reply carries the result: the item's sizes and each index's units.
 The leader charges these to buckets, metrics and load (`WriteCost`); routers turn them into a `Cost` here.
@@ -22,7 +22,7 @@ class Cost(msgspec.Struct, frozen=True):
     local_indexes: Mapping[str, float] = {}
     global_indexes: Mapping[str, float] = {}
     vector_bytes: Mapping[str, float] = {}
-    """Written to each vector index. They are no units, so `total` leaves them out."""
+    """The bytes written to each vector index. They are not units, so `total` leaves them out."""
 
     @property
     def total(self) -> float:
@@ -42,7 +42,10 @@ FREE = Cost()
 
 
 def read_size(reply: storage_pb2.ItemReply | storage_pb2.QueryReply) -> int:
-    """Return the bytes for which a read is charged, which differ from its `size` only in indexed vectors."""
+    """Return the bytes for which a read is charged.
+
+    That is normally `size`, and `charged_size` is 0. A node sets the latter if indexed vectors make the two differ.
+    """
     return reply.charged_size or reply.size
 
 
@@ -52,7 +55,12 @@ def item_cost(size: int, *, consistent: bool = True, transactional: bool = False
 
 
 def page_cost(size: int, fetched_units: int, table: Table, index: Index | None, *, consistent: bool) -> Cost:
-    """The cost of a page of Query or Scan. `size` is summed over partitions, so splits keep the rounding."""
+    """Return the cost of a page of Query or Scan, which has read `index` or, if that is None, the table.
+
+    `size` is summed over all partitions and rounded once, so a split does not change the cost. `fetched_units` are
+    for the items that a local index has fetched from the table, counted as strongly consistent reads. The table pays
+    for those.
+    """
     units = read_units(size, consistent)
     if index is None:
         return Cost(units)
@@ -62,12 +70,13 @@ def page_cost(size: int, fetched_units: int, table: Table, index: Index | None, 
 
 
 def page_units(size: int, fetched_units: int, consistent: bool) -> float:
-    """The total of `page_cost`."""
+    """Return the total units of `page_cost`. Eventually consistent fetches cost half."""
     return read_units(size, consistent) + (fetched_units if consistent else fetched_units / 2)
 
 
 def write_cost(reply: storage_pb2.WriteReply, table: Table, *, transactional: bool = False) -> Cost:
     """The cost of one write. A transaction doubles the table's units, but not those of indexes."""
+    # The larger of the old and the new item is charged, unless the node has set `charged_size` in place of both.
     sizes = (reply.charged_size, 0) if reply.charged_size else (reply.old_size, reply.new_size)
     return Cost(
         (transactional_write_units if transactional else write_units)(*sizes),
@@ -78,6 +87,7 @@ def write_cost(reply: storage_pb2.WriteReply, table: Table, *, transactional: bo
 
 
 def _by_name(indexes: Sequence[Index], units: Sequence[int]) -> dict[str, float]:
+    """Return the nonzero units by index name. A reply lists them in the order of `indexes`, or not at all."""
     return {index.name: float(of_index) for index, of_index in zip(indexes, units, strict=False) if of_index}
 
 

@@ -29,9 +29,9 @@ from trizone.replication.roll_call import Heard, RollCall
 FILE_NAME: Final = "flushes"
 SAVE_SECONDS: Final = 1.0
 FORGOTTEN: Final = (1 << 64) - 1
-"""The own count of a process whose loss another one has proved. No log reaches it."""
+"""Stored as the own count once a peer has proved that this log lost data. No log reaches it, so later starts fail."""
 CONTRADICTED: Final = FORGOTTEN - 1
-"""The same for a process whose committed entries the others have lost."""
+"""Stored in the same way if it is the peers that have lost entries which this process has committed."""
 
 _FIELDS: Final = struct.Struct("<QQQ4x")
 _RECORD_BYTES: Final = _FIELDS.size + 4
@@ -61,7 +61,7 @@ class FlushCounts:
             id_, run, flushes = _FIELDS.unpack_from(content, offset)
             if not content.startswith(_record(id_, run, flushes), offset):  # it fails its checksum
                 continue
-            if offset:
+            if offset:  # every record after the first is a peer's
                 self.heard.setdefault(id_, (run, flushes))
             else:
                 self.owner = id_
@@ -122,7 +122,11 @@ class FlushCounts:
 
 
 class Attester:
-    """A process's roll call, with the work that keeps its counts durable. `executor` has one thread."""
+    """Owns a process's `RollCall`, and saves its counts in the file. `executor` has one thread.
+
+    The `RollCall` has the current counts in memory: the own in `flushes`, and each peer's (run, count) in `heard`. It
+    calls `_lost` when a peer proves that this process has lost data.
+    """
 
     def __init__(self, owner: int, run: int, flushes: int, counts: FlushCounts, executor: BlockingExecutor) -> None:
         self.roll_call = RollCall(run, flushes, dict(counts.heard), self._lost)
@@ -168,9 +172,9 @@ class Attester:
         return self._evidence
 
     async def forbid_starts(self, count: int = FORGOTTEN) -> None:
-        """Make later starts on this disk fail, also if no attester is there then."""
+        """Store a count that no log reaches, so that later starts on this disk fail even if no peer is running."""
         await self._executor.run(partial(self.mark, count))
-        self._saved_flushes = count
+        self._saved_flushes = count  # differs from the real count, so `save` does not skip the sync
         await self.save()
 
     def _lost(self, evidence: str) -> None:

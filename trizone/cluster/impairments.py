@@ -8,7 +8,7 @@ from typing import Final
 
 
 class Impairment(StrEnum):
-    """The values appear in frames, reports, metrics and the status."""
+    """The reason for which a node is impaired. The values appear in frames, reports, metrics and the status."""
 
     NO_SPACE = "no-space"
     HUNG_DISK = "hung-disk"

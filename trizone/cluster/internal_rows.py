@@ -1,4 +1,10 @@
-"""Access to the rows of an internal table, in which routers and replicators keep their own state."""
+"""Reads and writes the rows of an internal table, in which routers and replicators keep their own state.
+
+An internal table is stored like a user's, but has no name: the catalog finds it by its *purpose*. Its partition key
+selects a *group* of rows, such as those of one trigger, and its sort key is the row's `name`. Requests go straight to
+the storage nodes, which address a row by its *row key*, the encoded form of both. A partition owns the row keys from
+its `low` to its `high`.
+"""
 
 from __future__ import annotations
 
@@ -78,25 +84,26 @@ class InternalRows:
         self._group: Item = {attribute: {"S": group}}
 
     async def create_table(self, feature: Feature) -> None:
-        """Have auto-admin make the table, unless it exists."""
+        """Have auto-admin make the table, unless it exists. Fails until all processes support `feature`."""
         catalog = self._context.catalog
         if not catalog.topology.enabled(feature):
             raise not_upgraded()
         if catalog.topology.internal_table(self._purpose) is None:
             now = self._context.clock.wall()
+            # The table has no id yet (0), no name, and the first schema version.
             await catalog.changes.create_table(
                 Table(0, "", 1, self._types, self._keys, now, billing="PAY_PER_REQUEST", internal=self._purpose)
             )
 
     async def has_table(self) -> bool:
-        """Asks auto-admin before it says no."""
+        """Return whether the table exists. If the local copy of the catalog lacks it, refresh that first."""
         catalog = self._context.catalog
         if catalog.topology.internal_table(self._purpose) is None:
             await catalog.refresh()
         return catalog.topology.internal_table(self._purpose) is not None
 
     async def get(self, name: str) -> Item | None:
-        """A consistent read."""
+        """Return the row of this name by a strongly consistent read, or None if there is none."""
         item = (await self._call(storage_pb2.Get(key=self._key(name), consistent=True))).item.item
         return load(item) if item else None
 
@@ -108,7 +115,7 @@ class InternalRows:
         values: Item | None = None,
         names: dict[str, str] | None = None,
     ) -> bool:
-        """False if the condition does not hold."""
+        """Write the row. Return False if the condition expression, with its `values` and `names`, does not hold."""
         return await self._write(self._put(name, fields), condition, values, names)
 
     async def write_all(
@@ -116,7 +123,8 @@ class InternalRows:
     ) -> bool:
         """Put these rows or, for None, delete them, atomically. They must be in one partition.
 
-        False if the `condition` does not hold for the first, which is a put.
+        Return False if `condition` does not hold for the first row, which must be a put. With `adds_no_items`, a node
+        accepts the writes even if its disk is full.
         """
         actions = [
             storage_pb2.Action(delete=storage_pb2.Delete(key=self._key(name)))
@@ -125,7 +133,7 @@ class InternalRows:
             for name, fields in rows.items()
         ]
         actions[0].put.condition.CopyFrom(condition)
-        writes = atomic_writes(actions, b"", b"")
+        writes = atomic_writes(actions, b"", b"")  # without a client token
         writes.adds_no_items = adds_no_items
         for result in (await self._call(writes, writes.keys[0])).transact.results:
             if result.failure.type == _CONDITION_FAILED:
@@ -135,7 +143,7 @@ class InternalRows:
         return True
 
     async def delete(self, name: str, condition: str = "", values: Item | None = None) -> bool:
-        """False if the condition does not hold."""
+        """Delete the row. Return False if the condition does not hold."""
         return await self._write(storage_pb2.Delete(key=self._key(name)), condition, values, None)
 
     async def delete_all(self, names: Iterable[str]) -> None:
@@ -148,7 +156,7 @@ class InternalRows:
                 raise error_of(result.failure)
 
     async def last(self, limit: int, prefix: str, before: str = "") -> list[Item]:
-        """Up to `limit` rows whose names have the prefix, in descending order from below the name `before`."""
+        """Return up to `limit` rows whose names have the prefix, in descending order from below the name `before`."""
         start, found = self._key(prefix), list[Item]()
         end = self._key(before) if before else prefix_end(start)
         while len(found) < limit:
@@ -160,12 +168,13 @@ class InternalRows:
             )
             reply = (await self._call(query, low)).query
             found += orjson.loads(b"[%b]" % reply.items)
+            # Without a `last_key` this partition is exhausted, and the one below it comes next.
             if (end := reply.last_key or low) == start:
                 break
         return found
 
     async def page(self, first: str, last: str, max_bytes: int) -> list[Item]:
-        """About `max_bytes` of the rows from the name `first` to `last`, which must be in one partition."""
+        """Return about `max_bytes` of the rows from the name `first` to `last`, which must be in one partition."""
         start = self._key(first)
         query = storage_pb2.Query(start=start, end=next_key(self._key(last)), max_bytes=max_bytes, consistent=True)
         items: list[Item] = orjson.loads(b"[%b]" % (await self._call(query, start)).query.items)
@@ -176,7 +185,7 @@ class InternalRows:
         return (await self.partition_statistics()).size
 
     async def partition_statistics(self) -> storage_pb2.StatisticsReply:
-        """Of the partition where the rows begin."""
+        """Return the statistics of the partition where the rows begin. A space is the lowest printable name."""
         return (await self._call(storage_pb2.Statistics(current=True), self._key(" "))).statistics
 
     def _put(self, name: str, fields: Item) -> storage_pb2.Put:
@@ -195,13 +204,15 @@ class InternalRows:
         return not (await self._call(write, expected=_CONDITION_FAILED)).HasField("failure")
 
     async def _call(self, operation: Any, key: bytes = b"", expected: str | None = None) -> storage_pb2.Reply:
-        await self.has_table()
+        """Send the operation and return the reply. Raise its failure, unless that is of the type `expected`."""
+        await self.has_table()  # refreshes the catalog if another process has just created the table
         reply = await self._context.executor.call(self._to_call(operation, key))
         if reply.HasField("failure") and reply.failure.type != expected:
             raise error_of(reply.failure)
         return reply
 
     def _to_call(self, operation: Any, key: bytes = b"") -> Call:
+        """Address the operation to `key`, or to its own. A write gets a nonzero id, by which nodes detect a retry."""
         is_write = isinstance(operation, storage_pb2.Put | storage_pb2.Delete | storage_pb2.Writes)
         operation_id = (int.from_bytes(self._context.random.bytes(8), "big") or 1) if is_write else 0
         return Call(self._table(), key or operation.key, operation, operation_id)

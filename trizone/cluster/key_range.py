@@ -1,4 +1,8 @@
-"""The range of row keys that a partition owns, and its division by a split. Pure."""
+"""The range of row keys that a partition owns, and its division by a split. Pure.
+
+A *row key* is the 16-byte hash of an item's partition key, followed by its encoded sort key. The rows with one hash
+form an *item collection*. A split divides a parent partition into a left and a right child at a key, the *cut*.
+"""
 
 from __future__ import annotations
 
@@ -74,7 +78,10 @@ class Split:
         return self.left, self.right
 
     def replica_ids(self, voter: int) -> tuple[int, int]:
-        """The ids of the children's replicas beside the parent's voter of this index."""
+        """Return the ids of the left and the right child's replica on the node of the parent's `voter`-th voter.
+
+        They come from the split's reserved ids: after those of the two children, each voting replica gets two.
+        """
         assert 2 * voter + 4 <= SPLIT_IDS, "a partition has a handful of voters"
         return self.right + 2 * voter + 1, self.right + 2 * voter + 2
 

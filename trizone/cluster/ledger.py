@@ -1,8 +1,12 @@
 """The ledger: the outcome of each multi-partition transaction, and the request that uses each client token. Pure.
 
-It is an internal table with one row per transaction, keyed by a hash of account and client token. A failed transaction
-may be retried with its token, so a row names the committed *attempt*, if any, and the refused ones. The first of two
-conditional writes to arrive decides an attempt permanently:
+This module builds the operations on it and decodes their replies. The *coordinator* is the router that runs a
+transaction's two-phase commit, the *participants* are its partitions, and a *mark* is its lock on one item. A parameter
+`transaction` is a row's key, and `payload` is the hash of the client's request.
+
+The ledger is an internal table with one row per transaction, keyed by a hash of account and client token. A failed
+transaction may be retried with its token, so a row names the committed *attempt*, if any, and the refused ones. The
+first of two conditional writes to arrive decides an attempt permanently:
 
 - commit: by the coordinator, once every participant holds its marks, if nothing was committed under this key.
 - refuse: by any process that finds a mark of an undecided attempt and presumes its coordinator dead.
@@ -15,8 +19,9 @@ A coordinator whose prepares take long keeps changing the row, so that it is not
 A transaction within one partition is decided there, and only *claims* its token here, so that a different request with
 that token is refused whatever items it names. The row counts the claims. A cancelled transaction releases its claim.
 
-Rows of another kind hold, as their payload, the name of the latest SDK call with a given invocation id and body
-(`router.transactions.invocations`). `overtaken` marks one whose retry arrived before its first attempt.
+`first_attempt` and `later_attempt` write rows of another kind, which tell apart SDK calls with the same invocation id
+and body (`router.transactions.invocations`). A call's first attempt stores a name for it as the payload, and its
+retries take that name. A retry that arrives first stores an empty name in `overtaken`, which the first attempt adopts.
 
 Rows stay for 10 minutes after their last change.
 """
@@ -52,13 +57,14 @@ _KEYS = KeySchema(hash=("id",))
 _TYPES: Any = {"id": "B"}
 _NAMES = {"#at": "at", "#items": "items"}
 _UNCLAIMED = "NOT claims > :zero OR #at < :oldest"
-_PLACE = struct.Struct("<QH")
+_PLACE = struct.Struct("<QH")  # a table's id, and the length of the row key that follows
 # Every transaction writes one of these rows. Their canonical JSON takes half the time of building and sizing an item.
 _CLAIM_ROW = b'{"at":{"N":"%d"},"claims":{"N":"1"},"id":{"B":"%b"},"payload":{"B":"%b"},"version":{"N":"1"}}'
 _COMMIT_ROW = (
     b'{"at":{"N":"%d"},"attempt":{"B":"%b"},"id":{"B":"%b"},"items":{"B":"%b"},"payload":{"B":"%b"},'
     b'"sizes":{"B":"%b"},"version":{"N":"1"}}'
 )
+# The item sizes of those rows without the values that are filled in.
 _CLAIM_ROW_SIZE = item_size(load(_CLAIM_ROW % (0, b"", b""))) - number.size("0")
 _COMMIT_ROW_SIZE = item_size(load(_COMMIT_ROW % (0, b"", b"", b"", b"", b""))) - number.size("0")
 
@@ -287,12 +293,12 @@ def conflicting_row(reply: storage_pb2.Reply) -> Row | None:
     return row_of(reply.failure.item) or _NO_ROW
 
 
-_NO_ROW = Row(b"")
+_NO_ROW = Row(b"")  # stands for the row of a failed condition whose reply has none
 _CONDITION_FAILED = "ConditionalCheckFailedException"
 
 
 def _first_row(transaction: bytes, row: bytes, size: int, now_ms: int) -> storage_pb2.Put:
-    """`size` lacks the values of `id` and `at`."""
+    """Return a put of `row` that fails if it exists. `size` is its item size without the values of `id` and `at`."""
     put = storage_pb2.Put()
     put.key, put.item, put.size = _row_key(transaction), row, size + len(transaction) + number.size(str(now_ms))
     put.condition.tree = _no_row_yet()

@@ -1,4 +1,8 @@
-"""The recent load of one partition, over all its replicas. Pure."""
+"""The recent load of one partition, over all its replicas. Pure.
+
+Load is measured in DynamoDB's capacity units. A *row key* identifies an item: the hash of its partition key, followed
+by its sort key. A *collection* is all items with one partition key.
+"""
 
 from __future__ import annotations
 

@@ -102,5 +102,5 @@ async def _until_signal(settings: S, main: Main[S]) -> None:
     except ExceptionGroup as failures:
         for failure in failures.exceptions:
             if isinstance(failure, TooOldError):
-                raise failure from None
+                raise failure from None  # the cluster needs a newer version, which `run_service` reports in a sentence
         raise

@@ -17,7 +17,7 @@ from trizone.cluster.security.access import AUTO_ADMIN, REPLICATOR, STORAGE_NODE
 from trizone.cluster.settings import Settings
 
 VERSION: Final = "0.5.0.dev0"
-"""That of the running code. During a rolling upgrade, the package's metadata already names the next version."""
+"""The version of the running code. During a rolling upgrade, the package's metadata already names the next version."""
 METHODS: Final[Mapping[str, str]] = {
     STORAGE_NODE: "Node/Describe",
     AUTO_ADMIN: "Admin/Describe",
@@ -32,7 +32,7 @@ METRICS_BYTES_MAX: Final = 16 << 20
 
 
 class ProcessReport(msgspec.Struct, frozen=True):
-    """`metrics` are in Prometheus's text format, and empty where services share a process."""
+    """One process's report. `metrics` are in Prometheus's text format, and empty where services share a process."""
 
     version: str
     supported_feature_level: int

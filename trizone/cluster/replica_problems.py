@@ -5,7 +5,7 @@ from typing import Final
 
 
 class ReplicaProblem(StrEnum):
-    """The values appear in reports, metrics and the status."""
+    """The problem of one replica, which `REMEDIES` explains. The values appear in reports, metrics and the status."""
 
     STRANDED = "stranded"
     REPAIRING = "repairing"

@@ -436,7 +436,7 @@ def check_settings(settings: Settings) -> None:
 
 
 def _check_whole_numbers(settings: Settings) -> None:
-    """Auto-admin sends its limits to all processes, which compute with them."""
+    """Refuse auto-admin's numbers beyond 63 bits: it sends its limits to all processes, which compute with them."""
     for name in settings.__struct_fields__ if isinstance(settings, AutoAdminSettings) else ():
         if isinstance(value := getattr(settings, name), int) and value >= 2**63:
             raise SettingsError(f"{name} can be at most {2**63 - 1}.")
@@ -451,6 +451,7 @@ def _has_host_and_port(url: str) -> bool:
 
 
 def _check_services(settings: Settings) -> None:
+    """Check the addresses and credentials of the archive and other services. Not every class has all of them."""
     if "\0" in unquote(settings.archive) or any(each < " " for each in settings.archive):
         raise SettingsError(f"archive has a control character: {settings.archive!r}.")
     for name in ("s3_endpoint", "lambda_endpoint", "kinesis_endpoint", "kms_endpoint", "router_endpoint"):
@@ -472,7 +473,7 @@ def _check_services(settings: Settings) -> None:
 
 
 def _check_ports(settings: Settings) -> None:
-    """The resolver would silently take a larger port modulo 65,536."""
+    """Refuse ports above 65,535, which the resolver would silently take modulo 65,536."""
     own = ("listen", "own_listen", "metrics_listen", "advertise", "dax_advertise")
     for name in (*own, "auto_admins", "seeds", "peers", "replicators"):
         value = getattr(settings, name, ())
@@ -483,7 +484,7 @@ def _check_ports(settings: Settings) -> None:
 
 
 def _check_log_segments(size: int) -> None:
-    """A segment consists of whole blocks. An oversized batch gets a larger segment, which is not reused."""
+    """Require whole blocks and a minimum size: an oversized batch gets a larger segment, which is not reused."""
     if size < LOG_SEGMENT_BYTES_MIN or size % LOG_BLOCK_BYTES:
         raise SettingsError(
             f"log_segment_bytes must be at least {LOG_SEGMENT_BYTES_MIN} and a multiple of {LOG_BLOCK_BYTES}."

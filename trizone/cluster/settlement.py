@@ -1,4 +1,12 @@
-"""Transaction recovery: lets any process finish an attempt that a coordinator left behind. Pure."""
+"""Transaction recovery: lets any process finish an attempt that a coordinator left behind. Pure.
+
+A transaction over several partitions, its *participants*, uses two-phase commit. An *attempt* is one run of it by a
+router, the *coordinator*, and locks items with *marks*. Its outcome is decided in the *ledger*, an internal table with
+a row for each transaction (ledger.py). The row names the committed attempt (`attempt`), the aborted ones (`refused`),
+and the one whose coordinator last gave a sign of life (`alive`).
+
+A storage node with an old mark calls `settle` to learn or force the outcome. `finish` delivers an outcome.
+"""
 
 from __future__ import annotations
 
@@ -37,8 +45,10 @@ async def settle(
     now_ms: int,
     is_news: Callable[[Row], bool] = lambda _: False,
 ) -> bool | None:
-    """Whether the attempt was committed. An undecided attempt is refused permanently, unless its row has a sign of life
-    that `is_news`: then the result is None.
+    """Return whether the attempt was committed. An undecided one is aborted for good, unless its coordinator lives.
+
+    `is_news(row)` says whether the row has changed since the caller last saw it. If so, its sign of life is fresh: the
+    attempt stays undecided, and the result is None.
 
     Raises ApiError if the ledger is unavailable.
     """
@@ -53,6 +63,7 @@ async def settle(
             return True
         if row is not None and row.alive == attempt and is_news(row):
             return None
+        # Without a conflicting row the abort is stored. With one, the coordinator was faster: read the row again.
         if conflicting_row(await caller.call(ledger_call(table, ledger.refuse(transaction, attempt, now_ms)))) is None:
             return False
     raise internal("The transaction goes on changing")
@@ -75,7 +86,7 @@ async def finish(caller: SettlementCaller, attempt: bytes, items: Sequence[ItemL
                 has_split |= isinstance(result, PartitionSplitError)
         if not has_split:
             return  # any other stale plan is for a deleted table
-        if caller.topology is topology:
+        if caller.topology is topology:  # the children are not known, so another round would fail in the same way
             raise PartitionSplitError
 
 

@@ -1,4 +1,8 @@
-"""Reads the rows of CloudFormation stacks for backups. Routers write them, in `trizone/api/stacks/store.py`."""
+"""Reads the rows of CloudFormation stacks for backups. Routers write them, in `trizone/api/stacks/store.py`.
+
+Stacks are stored in an internal table with the partition key `group` and the sort key `name`. A query reaches only one
+partition, so the range of rows is read partition by partition. The archive copies each row's `body` without parsing it.
+"""
 
 from __future__ import annotations
 
@@ -16,13 +20,13 @@ from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.keys import next_key, prefix_end, row_key
 
 STACKS: Final = "stacks"
-"""The purpose of the internal table, and the group of the rows of undeleted stacks."""
+"""Both the label by which the catalog finds the internal table, and the `group` of the rows of undeleted stacks."""
 STACK_PREFIX: Final = "stack "
 """A row's name is this and its stack's name."""
 
 
 async def stack_rows(calls: RowCalls) -> AsyncIterator[StackCopy]:
-    """Yield a plain copy of each undeleted stack, by name, reading a page at a time. Raises ApiError."""
+    """Yield an unencrypted copy of each undeleted stack, by name, reading a page at a time. Raises ApiError."""
     if (table := calls.topology.internal_table(STACKS)) is None:
         return
     start = row_key(table.keys, table.attribute_types, {"group": {"S": STACKS}, "name": {"S": STACK_PREFIX}})

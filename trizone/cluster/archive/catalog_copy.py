@@ -1,4 +1,9 @@
-"""Copies of the catalog in the archive: each history's latest state, and its cluster backups."""
+"""Builds and reads the copies of the catalog in the archive, from which a whole cluster can be restored.
+
+A *history* is one cluster's folder in the archive, and `root` is its name. There are two kinds of copies. The *latest
+state* is kept current by auto-admin, and is stored twice. A *cluster backup* has a name, and refers to a backup of each
+table. A *system backup* is made automatically when a table is deleted, and is the only kind that `expires`.
+"""
 
 from __future__ import annotations
 
@@ -49,13 +54,19 @@ class CatalogCopy(msgspec.Struct, frozen=True):
     """In a latest state, the catalog's epoch and version. Unlike `time`, they never fall."""
 
     def sources_in(self, roots: tuple[str, ...]) -> dict[str, ArchivedPeriod]:
-        """By id, where its own backups are that are in the folders of those histories."""
+        """Return the locations of the backups that are stored in these histories, by backup id.
+
+        This leaves out the `foreign` ones, which a cluster restore has only listed and another cluster owns.
+        """
         own = ((key, backup.source) for key, backup in self.backups.items() if not backup.foreign)
         return {key: source for key, source in own if source is not None and source.root in roots}
 
 
 def copy_of(topology: Topology, time: float, region: str = "") -> CatalogCopy:
-    """The catalog without tables and backups that are still being created, but with all system backups.
+    """Copy the catalog without tables and backups that are still being created, but with all system backups.
+
+    Tables without a name are left out too: internal ones, those of indexes, and deleted ones. A table is `loading`
+    while a restore or import fills it.
 
     Stacks are not in the catalog, so the caller adds them.
     """
@@ -72,17 +83,17 @@ def copy_of(topology: Topology, time: float, region: str = "") -> CatalogCopy:
 
 
 def latest_keys(root: str) -> tuple[str, str]:
-    """Both copies of a history's latest state."""
+    """Return the object keys of both copies of a history's latest state."""
     return f"{CATALOGS}{LATEST}{root}", root_prefix(root) + SPARE
 
 
 def cluster_backup_key(root: str, name: str) -> str:
-    """Release 288832b wrote no `root` into the key."""
+    """Return the object key of a cluster backup. Release 0.2.0 wrote no `root` into the key."""
     return f"{CATALOGS}{root}/{name}"
 
 
 async def read_catalog(store: ObjectStore, key: str) -> CatalogCopy:
-    """Raises ArchiveDamagedError, also if it is missing, and other ObjectStoreErrors."""
+    """Read the copy at `key`. Raises ArchiveDamagedError, also if it is missing, and other ObjectStoreErrors."""
     try:
         return decode_document(key, await store.get(key), CatalogCopy)
     except NoSuchKeyError:
@@ -114,5 +125,5 @@ async def latest_roots(store: ObjectStore) -> list[str]:
 
 
 async def has_folder(store: ObjectStore, root: str) -> bool:
-    """Whether the archive has the history's marker."""
+    """Return whether the history's folder exists, which the empty object `marker` in it shows."""
     return bool(root) and bool([each async for each in store.list(f"{root_prefix(root)}marker")])

@@ -1,4 +1,12 @@
-"""Finds out what one table's objects can restore. It only reads, so it also works on a live archive."""
+"""Finds out what one table's objects can restore. It only reads, so it also works on a live archive.
+
+The backup commands use it to verify an archive and to choose what to restore from. A table is stored as *runs*, objects
+of sorted rows. Its *manifest* names its `snapshots`, each a list of runs of items, and its runs of changes: the newest
+in `runs`, the others through the lists in `older`. A snapshot was read between the times `first` and `last`, and with
+the changes it restores the times from `first` to `until`. Times are milliseconds, and periods include both ends.
+
+Manifests and lists hold two copies of their content, of which one is enough.
+"""
 
 from __future__ import annotations
 
@@ -22,10 +30,12 @@ HALF_DAMAGED: Final = "damaged, but one of its two copies is intact"
 
 
 class TableCheck:
-    """`damage` has what is wrong with each key. Every coroutine raises the store's errors, but never for damage.
+    """Checks the objects of one table, and collects in `damage` what is wrong, by object key.
+
+    Every coroutine raises the store's errors, but never for damage.
 
     Without `read_data`, a run counts as intact if it exists and is long enough. `advance` hears of each run's bytes.
-    It needs no key, and collects in `keys` those that restores would need.
+    It needs no encryption key, and collects in `keys` those that restores would need.
     """
 
     def __init__(
@@ -49,6 +59,7 @@ class TableCheck:
         while True:
             known = set(damaged)
             try:
+                # This avoids `damaged` by an earlier snapshot if it can, and adds the damaged lists that it meets.
                 contents = await self.folder.contents(source, damaged)
             except ArchiveDamagedError as error:
                 await self._note(error.name)
@@ -58,13 +69,17 @@ class TableCheck:
                 await self._note(name)
             if source.backup:
                 await self._check_copies(self.folder.backups + source.backup)
+            # Without new damage the answer is final: all runs are intact, or no snapshot avoids the lost ones.
             if (lost := {run.name for run in await self._damaged(contents.runs)}) <= damaged:
                 return not lost
             damaged |= lost
 
     async def periods(self, within: Period, *, last_only: bool = False) -> tuple[FoundManifest, list[Period]]:
-        """The manifest, and the times that it can restore, in order. It looks again if runs were merged meanwhile."""
-        known, damage = dict(self.damage), None
+        """Return the manifest and the periods that it can restore, in order. `last_only` stops at the newest.
+
+        A run that was merged into another meanwhile looks missing, so the check repeats until its findings are stable.
+        """
+        known, previous_damage = dict(self.damage), None
         for _ in range(LOOKS_MAX):
             self.damage, periods = dict(known), list[Period]()
             found = await self.folder.find_manifest()
@@ -73,9 +88,9 @@ class TableCheck:
             for snapshot in reversed(found.manifest.snapshots):
                 if not (last_only and periods) and (period := await self._period(found.manifest, snapshot, within)):
                     periods = _joined(period, periods)
-            if self.damage in (known, damage):
+            if self.damage in (known, previous_damage):  # nothing new, or the same damage twice
                 break
-            damage = self.damage
+            previous_damage = self.damage
         return found, periods
 
     async def last_intact_before(self, time: int) -> ArchivedPeriod | None:
@@ -102,7 +117,7 @@ class TableCheck:
             self.keys.append(keys)
 
     async def _period(self, manifest: TableManifest, snapshot: TableSnapshot, within: Period) -> Period | None:
-        """The intact part of the snapshot's times. An earlier snapshot may stand in for it."""
+        """Return the restorable part of the times from this snapshot to the next. An earlier one may stand in."""
         later = [each.first - 1 for each in manifest.snapshots if each.first > snapshot.first]
         first, last = max(snapshot.first, within.first), min(snapshot.until, manifest.latest, within.last, *later)
         if first > last or snapshot is not manifest.snapshot_for(first):
@@ -115,7 +130,11 @@ class TableCheck:
     async def _period_from(
         self, manifest: TableManifest, snapshot: TableSnapshot, first: int, last: int
     ) -> Period | None:
-        """A time needs the snapshot, and all changes up to that time or the snapshot's end."""
+        """Return the part of `first` to `last` that this snapshot can restore, or None.
+
+        A time needs the snapshot, and all changes up to that time or `snapshot.last`, whichever is later. So the
+        period ends just before the first lost changes.
+        """
         needed = Period(snapshot.first + 1, max(last, snapshot.last))
         items = await self._listed(snapshot)
         runs, lost = list(manifest.runs), list[Run | RunList]()
@@ -130,6 +149,7 @@ class TableCheck:
         return Period(first, last) if first <= last and snapshot.last <= whole_until else None
 
     async def _listed(self, listed: RunList) -> list[Run] | None:
+        """Return the runs of a list or snapshot. If the list is unreadable, note that and return None."""
         try:
             runs = await self.folder.runs(listed)
         except ArchiveDamagedError:
@@ -139,6 +159,7 @@ class TableCheck:
         return runs
 
     async def _damaged(self, runs: Sequence[Run]) -> list[Run]:
+        """Return the damaged ones among the runs, checking those that were not checked before."""
         if self._sizes is None:
             self._sizes = {each.key: each.size async for each in self.folder.store.list(self.folder.data)}
         for run in reversed(runs):  # the newest are the first to be merged
@@ -165,6 +186,7 @@ class TableCheck:
                 self.damage[key] = HALF_DAMAGED
 
     async def _note(self, name: str) -> None:
+        """Record an unusable object, given by name or full key. If its bytes cannot even be read, it is missing."""
         folder = self.folder
         key = name if "/" in name else (folder.backups if names.BACKUP.fullmatch(name) else folder.data) + name
         try:
@@ -176,6 +198,7 @@ class TableCheck:
 
 
 def _joined(period: Period, later: list[Period]) -> list[Period]:
+    """Put the period before the `later` ones, merging it with the first if they touch."""
     if later and later[0].first <= period.last + 1:
         return [Period(period.first, later[0].last), *later[1:]]
     return [period, *later]

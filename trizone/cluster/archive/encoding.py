@@ -1,4 +1,7 @@
-"""The bytes of the archive's objects.
+"""Encodes and decodes the archive's objects: *runs*, which hold sorted rows, and *documents*, such as manifests.
+
+A `Run` is the description of a run that a table's manifest stores. To *seal* bytes is to encrypt them into an
+*envelope*, and to *open* one is to decrypt it.
 
 A run is a series of blocks and then their index, each zlib-compressed MessagePack. The manifest has the index's CRC-32,
 the index has each block's, and each item keeps the one from its store. A document is two equal copies of: format
@@ -45,7 +48,7 @@ class ArchiveDamagedError(ObjectStoreError):
 
 
 class ArchiveKeyError(ObjectStoreError):
-    """An object's key cannot be used. That says nothing about the object."""
+    """An object's encryption key cannot be used. The object itself may be intact."""
 
     code = "KeyRefused"
 
@@ -70,7 +73,7 @@ class RunBuilder:
     """Collects the blocks of one run, in key order."""
 
     def __init__(self) -> None:
-        self._parts: list[tuple[bytes, bytes, int, bytes]] = []
+        self._parts: list[tuple[bytes, bytes, int, bytes]] = []  # (first key, last key, raw size, compressed rows)
         self.raw_size = self._rows = 0
 
     def add(self, rows: bytes, first_key: bytes, last_key: bytes) -> None:
@@ -91,17 +94,21 @@ class RunBuilder:
             blocks.append(Block(first_key, last_key, end, end := end + len(part), raw_size, crc32(part)))
         index = sealed(isal_zlib.compress(msgspec.msgpack.encode(blocks), 1), end)
         data = b"".join((*parts, index))
+        # The description's last key is user data, so it is encrypted too, as if it followed the object.
         last_key, crc = sealed(blocks[-1].last_key, len(data)), None if cipher is None else crc32(data)
         return Run(name, len(data), self.raw_size, end, crc32(index), last_key, rows=self._rows, sealed_crc=crc), data
 
 
 def _place(name: str, start: int) -> bytes:
-    """The associated data of an envelope. It has no folder, because forks copy objects."""
+    """Return the associated data that binds an envelope to its object and offset.
+
+    It names no folder, because a copied or rolled-back cluster copies objects into a folder of its own.
+    """
     return f"archive/{name}/{start}".encode()
 
 
 def _opened(run: Run, data: bytes, start: int, cipher: TableCipher | None) -> bytes:
-    """The data has passed a checksum, so only the key can be at fault."""
+    """Decrypt a part of the run, if necessary. The data has passed a checksum, so only the key can be at fault."""
     if not run.is_sealed:
         return data
     if cipher is not None:
@@ -117,6 +124,7 @@ def last_key_of(run: Run, cipher: TableCipher | None) -> bytes:
 
 def row_count(packed: bytes) -> int:
     """Return the number of rows in a MessagePack array, from its head."""
+    # A short array has its length in the low four bits. After 0xDC it takes two bytes, and after 0xDD four.
     return packed[0] & 0x0F if packed[0] < 0xDC else int.from_bytes(packed[1 : 3 if packed[0] == 0xDC else 5], "big")
 
 
@@ -133,7 +141,7 @@ def in_blocks(rows: Sequence[ChangeRow]) -> Iterator[Sequence[ChangeRow]]:
 def unpack(
     run: Run, block: Block | None, packed: bytes, decoder: msgspec.msgpack.Decoder[T], cipher: TableCipher | None = None
 ) -> T:
-    """Decode a block, or else the index. Raises ArchiveDamagedError and ArchiveKeyError."""
+    """Decode a block, or the index if `block` is None. Raises ArchiveDamagedError and ArchiveKeyError."""
     start, crc = (run.index_at, run.index_crc) if block is None else (block.start, block.crc)
     if crc32(packed) != crc:
         raise ArchiveDamagedError(run.name)
@@ -173,7 +181,7 @@ def is_whole_document(data: bytes) -> bool:
 
 
 def _copies(data: bytes) -> Iterator[bytes]:
-    """The halves; then, for a file whose length has changed, the first copy up to the end of its stream."""
+    """Yield both halves; then, for a file whose length has changed, the first copy up to the end of its stream."""
     yield data[: len(data) // 2]
     yield data[len(data) // 2 :]
     stream = zlib.decompressobj()

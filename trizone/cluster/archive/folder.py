@@ -1,4 +1,13 @@
-"""Reads the objects of one table in the archive. Objects never change, and the last intact manifest counts."""
+"""Reads the objects of one table in the archive. Objects never change, and the last intact manifest counts.
+
+A table is stored as *runs*, objects of sorted rows. Its *manifest* names its snapshots, each a list of runs of items,
+and its runs of changes: the newest in `runs`, the others through the lists in `older`. A snapshot was read from the
+live table between the times `first` and `last`, so it always needs the changes of that period. A backup has a manifest
+of its own. Times are milliseconds.
+
+A *history* is one cluster's folder in the archive, and `root` is its name. A cluster that was copied or rolled back
+*forks*: it goes on in a new history, whose *parent* is the old one.
+"""
 
 from __future__ import annotations
 
@@ -40,7 +49,7 @@ class NotArchivedError(ObjectStoreError):
 
 
 class FoundManifest(NamedTuple):
-    """The newest intact manifest, and the keys of the damaged ones above it. Without a `name` it is empty."""
+    """The newest intact manifest, and the keys of the newer, damaged ones. If none is intact, `name` is empty."""
 
     name: str
     manifest: TableManifest
@@ -69,8 +78,9 @@ async def parents_of(store: ObjectStore, root: str) -> tuple[str, ...]:
 
 
 def decode_manifest(key: str, name: str, data: bytes) -> TableManifest:
-    """A manifest counts only under the name that it was written with. Raises ArchiveDamagedError."""
+    """Decode a manifest. Raises ArchiveDamagedError, also if it was written under another name."""
     manifest = decode_document(key, data, TableManifest)
+    # A name without a step is from release 0.2.0, whose manifests do not record their names.
     if manifest.name != ("" if names.step_of(name) is None else name):
         raise ArchiveDamagedError(key)
     return replace(manifest, name="")
@@ -79,7 +89,8 @@ def decode_manifest(key: str, name: str, data: bytes) -> TableManifest:
 class TableFolder:
     """The table with the id `table` in the history `root`. Every method raises ObjectStoreError.
 
-    A fork reads the objects that it has not copied yet from its parents. Only reading rows needs `unlock`.
+    A fork reads the objects that it has not copied yet from its parents. `unlock` turns the table's wrapped encryption
+    keys into a cipher, which only reading rows needs.
     """
 
     def __init__(self, store: ObjectStore, root: str, table: int, unlock: Unlock = without_keys) -> None:
@@ -93,7 +104,7 @@ class TableFolder:
         self._parents: tuple[str, ...] = ()
 
     def moment(self, manifest: TableManifest, time: int) -> ArchivedPeriod:
-        """Return the source of the table at one of the manifest's times."""
+        """Return a reference to the table's state at one of the manifest's times."""
         return ArchivedPeriod.at(self.root, self.table, time, manifest.times.offset_at(time))
 
     async def manifest(self) -> TableManifest:
@@ -104,7 +115,7 @@ class TableFolder:
         return found.manifest
 
     async def find_manifest(self) -> FoundManifest:
-        """A listing can miss manifests that are being replaced."""
+        """Find the newest intact manifest. A listing can miss one that is being replaced, so this tries repeatedly."""
         listed: list[str] = []
         for _ in range(LISTINGS_MAX):
             try:
@@ -145,9 +156,10 @@ class TableFolder:
         return found
 
     async def contents(self, source: ArchivedPeriod, damaged: set[str] | None = None) -> Contents:
-        """What restores the table at the end of the period.
+        """Return the runs that restore the backup that `source` names, or else the table at the end of its period.
 
-        If an earlier snapshot avoids the `damaged` objects, it takes that. It adds the damaged lists that it meets.
+        If an earlier snapshot avoids the `damaged` objects, it takes that. Damaged lists that it meets are added to
+        that set. If no snapshot avoids the damage, it returns the regular runs, so that reading them reports it.
         """
         if source.backup:
             return (await self.backup(source.backup)).contents
@@ -163,20 +175,21 @@ class TableFolder:
                 if damaged.isdisjoint(run.name for run in contents.runs):
                     return contents
             return await self.contents_from(found.manifest, snapshot, time)
-        for name in await names_in(self.store, self.backups, names.BACKUP):  # a record of 288832b names no manifest
+        # A backup's record from release 0.2.0 does not name its manifest, so look for one with this time.
+        for name in await names_in(self.store, self.backups, names.BACKUP):
             if name.startswith(f"{time:014d}-"):
                 return (await self.backup(name)).contents
         raise ArchiveDamagedError(found.damaged[0]) if found.damaged else NotArchivedError
 
     async def contents_from(self, manifest: TableManifest, snapshot: TableSnapshot, time: int) -> Contents:
-        """The snapshot may be later than `time`, if the manifest has all changes between them."""
+        """Return the runs that restore `time` from this snapshot. That may be later, if all changes between exist."""
         period = Period(min(snapshot.first, time) + 1, max(time, snapshot.last))
         items, changes = tuple(await self.runs(snapshot)), tuple(await self.change_runs(manifest, period))
         keys = manifest.keys if any(run.is_sealed for run in items + changes) else None
         return Contents(time, period, items, changes, keys=keys)
 
     async def cipher(self, keys: TableKeys | None) -> TableCipher | None:
-        """For the keys of a manifest or of contents. Raises ArchiveKeyError."""
+        """Return the cipher for these encryption keys, or None for unencrypted data. Raises ArchiveKeyError."""
         return None if keys is None else await self._unlock(keys)
 
     async def get(self, name: str, start: int = 0, end: int | None = None) -> bytes:
@@ -184,7 +197,7 @@ class TableFolder:
         return await self.read(self.data + name, start, end)
 
     async def read(self, key: str, start: int = 0, end: int | None = None) -> bytes:
-        """A range of an object that must exist."""
+        """Read a byte range of an object, here or in a parent. Raises ArchiveDamagedError if it is missing."""
         try:
             return await self.store.get(key, start, end)
         except NoSuchKeyError:
@@ -214,7 +227,11 @@ class TableFolder:
         return unpack(run, None, await self.packed_index(run), INDEX, cipher)
 
     async def packed_index(self, run: Run) -> bytes:
-        """The intact end of a run. S3 refuses a range beyond a shortened object, which must not pass for an outage."""
+        """Return the stored bytes of the run's index, verified by their checksum.
+
+        S3 refuses a range beyond a shortened object. That damage must not pass for an outage, so after an error the
+        whole object is read.
+        """
         try:
             packed = await self.get(run.name, run.index_at, run.size)
         except StoreUnavailableError:

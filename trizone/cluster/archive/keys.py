@@ -1,4 +1,9 @@
-"""Unwraps the data keys that the archive stores with its manifests. A key that cannot be used is never damage."""
+"""Unwraps the data keys that the archive stores with its manifests.
+
+*Data keys* encrypt a table's rows. `TableKeys` holds them *wrapped*, that is, encrypted under a `master` key of the key
+service, which is a key file or a KMS server. Its `service` is the name of the setting that configured that service, or
+empty if unknown. A key that cannot be used raises ArchiveKeyError, so that it is never taken for a damaged archive.
+"""
 
 from __future__ import annotations
 
@@ -17,7 +22,7 @@ from trizone.cluster.settings import Settings, SettingsError
 from trizone.dynamo.table import TableKeys
 
 Unlock: TypeAlias = Callable[[TableKeys], Awaitable[TableCipher]]
-"""Raises ArchiveKeyError."""
+"""Returns the cipher for a table's wrapped keys. Raises ArchiveKeyError."""
 
 
 class KeyUnavailableError(ArchiveKeyError, StoreUnavailableError):
@@ -51,17 +56,21 @@ def as_archive_errors() -> Iterator[None]:
 
 
 async def unwrapped(service: KeyService, random: RandomSource, keys: TableKeys) -> TableCipher:
-    """Ask for exactly this wrapping. A key ring would answer with the table's newest, which a backup may not have."""
+    """Have the service unwrap exactly these keys, and return their cipher.
+
+    The process's `KeyRing` would not do: it uses the table's newest wrapping, and a backup may have an older one.
+    """
     with as_archive_errors():
         plain = {key.number: await service.unwrap(keys.master, key.wrapped, keys.context) for key in keys.data_keys}
     return TableCipher(plain, random)
 
 
 def unlock_with(settings: Settings, clock: Clock, random: RandomSource) -> Unlock:
-    """For routers and commands. It opens the key service for each call, and keeps no key."""
+    """Return an `Unlock` for routers and commands. It opens the key service for each call, and keeps no key."""
 
     async def unlock(keys: TableKeys) -> TableCipher:
         with as_archive_errors():
+            # Only the kind of service that wrapped the keys will do. If that is unknown, try the configured one.
             service = key_service_of(settings, clock, random) if getattr(settings, keys.service, True) else None
         if service is None:
             raise NoKeyServiceError(keys)

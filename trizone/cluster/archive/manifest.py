@@ -1,6 +1,13 @@
 """What the archive holds of one table, and which of it is still needed.
 
-Times are archive times (timeline.py). The table "at" a time includes the changes of that time. A snapshot is read from
+A table is stored as *runs*, immutable objects of sorted rows that hold either a snapshot's items or changes. The
+*manifest* lists them. Auto-admin's archiver derives each manifest from the last with the functions here. While it
+copies the table's new changes, it *follows* the table. A *fork* is the new folder of a copied or rolled-back cluster,
+and its *parent* is the old one. *Sealed* means encrypted, and *plain* unencrypted. A parameter `days` is the length of
+the window of point-in-time recovery, or 0 if that is off.
+
+Times are archive times (timeline.py): milliseconds that follow the *calendar*, the wall clock, but never fall.
+The table "at" a time includes the changes of that time. A snapshot is read from
 the live table, so it is exact only together with the changes made while it was read.
 """
 
@@ -39,7 +46,7 @@ class Run(msgspec.Struct, frozen=True, omit_defaults=True):
     last: int = 0
     level: int = 0
     rows: int = 0
-    """0 in a run of release 288832b."""
+    """0 in a run of release 0.2.0."""
     sealed_crc: int | None = None
     """Set if the run and `last_key` are encrypted: the CRC-32 of the whole object, which is checked without a key."""
 
@@ -109,8 +116,11 @@ class TableManifest(msgspec.Struct, frozen=True, omit_defaults=True):
     clock: int = 0
     """No time in the manifest is higher."""
     recovery_since: int = 0
+    """The earliest time for point-in-time recovery; 0 while that is off."""
     damaged: tuple[str, ...] = ()
+    """The names of the objects that were found unreadable."""
     damaged_at: int = 0
+    """Requests a new snapshot: once `through` reaches this time, a snapshot that began before it is replaced."""
     miscounted: tuple[str, ...] = ()
     """The snapshots that gave a backup wrong items. The fault may be in the changes after them."""
     scrubbed_at: int = 0
@@ -188,12 +198,17 @@ class TableManifest(msgspec.Struct, frozen=True, omit_defaults=True):
 
 
 def timeline_at(manifest: TableManifest, calendar_time: int) -> Timeline:
-    """Return the manifest's timeline as continued by somebody who first reads the calendar now."""
+    """Return the manifest's timeline for a process that has not watched the calendar, and now reads `calendar_time`.
+
+    A large difference from the manifest's last time is added as a jump of the calendar. A new manifest, whose `clock`
+    is 0, has no time to compare with.
+    """
     timeline, clock = manifest.times, manifest.clock
     size = calendar_time + timeline.offset - clock - 1
     if not clock or abs(size) <= JUMP_MS:
         return timeline
     if size < 0 and manifest.timeline is None:
+        # An older release has stored future times without recording the jump ahead that led there.
         began = _last_time_before_jump(manifest, calendar_time)
         timeline = timeline.with_jump(Jump(began, clock, -size, is_measured=True))
     return timeline.with_jump(Jump(clock, clock + 1 + max(0, size), size, is_measured=False))
@@ -202,8 +217,8 @@ def timeline_at(manifest: TableManifest, calendar_time: int) -> Timeline:
 def timeline_for(manifest: TableManifest, wanted_s: float, now_s: float) -> Timeline:
     """Return the timeline with which another cluster, whose calendar shows `now_s`, looks up a time.
 
-    The manifest's own cluster may have ended before it saw its clocks corrected. Who asks for a time in the future
-    means that cluster's calendar.
+    The manifest's own cluster may have ended before it saw its clocks corrected. If its times are in the future, that
+    correction is added, unless `wanted_s` is in the future too: the user then means that cluster's calendar.
     """
     now = int(now_s * 1000)
     is_ahead = manifest.times.calendar_time(manifest.clock) > now
@@ -225,8 +240,11 @@ def with_snapshot(manifest: TableManifest, snapshot: TableSnapshot) -> TableMani
 
 
 def with_first_keys(manifest: TableManifest, keys: TableKeys, plain_below: str) -> TableManifest:
-    """A plain snapshot is replaced as a damaged one is, so that it leaves the recovery window in time."""
-    since = manifest.clock and manifest.clock + 1
+    """Return the manifest of a table that is encrypted from now on.
+
+    Its plain snapshot is replaced as a damaged one is, so that it leaves the recovery window in time.
+    """
+    since = manifest.clock and manifest.clock + 1  # 0 if nothing is archived yet
     return replace(manifest, keys=keys, sealed_since=since, damaged_at=since, plain_below=plain_below)
 
 
@@ -245,7 +263,7 @@ def pruned(manifest: TableManifest, wanted: Sequence[Period]) -> TableManifest:
     shortened = (replace(each, until=min(each.until, wanted_until(each.until))) for each in manifest.snapshots)
     snapshots = [each for each in shortened if each.first <= each.until]
     needed = [Period(each.first + 1, max(each.last, each.until)) for each in snapshots]
-    if manifest.cursors and not manifest.is_current:
+    if manifest.cursors and not manifest.is_current:  # it follows the table, and the snapshot is still to come
         needed.append(Period(manifest.origin, FOREVER))
     needed_until = _reach(needed)
     older = tuple(each for each in manifest.older if needed_until(each.last) >= each.first)
@@ -254,14 +272,20 @@ def pruned(manifest: TableManifest, wanted: Sequence[Period]) -> TableManifest:
 
 
 def _reach(periods: Sequence[Period]) -> Callable[[int], int]:
-    """For a time, the latest end of the periods that have begun by then. A table may have thousands of backups."""
+    """Return a function from a time to the latest end of the periods that have begun by then, or to -1.
+
+    It bisects, because a table may have thousands of backups.
+    """
     ordered = sorted(periods)
     ends = list(accumulate((period.last for period in ordered), max, initial=-1))
     return lambda time: ends[bisect_right(ordered, (time, FOREVER))]
 
 
 def needs_snapshot(manifest: TableManifest, days: int) -> bool:
-    """A new snapshot bounds the changes that a restore reads, lets old ones expire, and replaces damaged objects."""
+    """Return whether a new snapshot is due.
+
+    It bounds the changes that a restore reads, lets old ones expire, and replaces damaged objects.
+    """
     if not manifest.is_current:
         return bool(manifest.cursors)
     last = manifest.snapshots[-1]

@@ -1,4 +1,13 @@
-"""The catalog records that refer to the archive, and the documents that describe backups and forks in it."""
+"""The catalog records that refer to the archive, and the documents that describe backups and forks in it.
+
+- A *history* is one cluster's folder in the archive, and a `root` is its name. A cluster that was copied or rolled back
+  *forks*: it goes on in a new history, which inherits from the old one.
+- Each leader of auto-admin takes a *claim* on the history, and renews it. An object's name has its writer's claim and
+  *step*, the number of renewals until then.
+- *Archive times* are milliseconds that follow the *calendar*, the wall clock, but never fall when that is set back.
+- A *system backup* is made automatically when a table is deleted. A table is *locked* while its encryption key is
+  refused.
+"""
 
 from __future__ import annotations
 
@@ -49,7 +58,7 @@ class ArchiveRoot(msgspec.Struct, frozen=True):
         return (self.name, *(self.fork.parents if self.fork else ()))
 
     def lists(self, name: str) -> bool:
-        """Whether one of the latest claims wrote this object, before any renewal that the catalog lacks."""
+        """Return whether this record knows both the claim and the step under which the object was written."""
         return (step := step_of(name)) is not None and step <= self.steps.get(claim_of(name), -1)
 
 
@@ -68,7 +77,7 @@ class ArchivedPeriod(msgspec.Struct, frozen=True, omit_defaults=True):
 
     @classmethod
     def at(cls, root: str, table: int, time: int, offset: int = 0) -> ArchivedPeriod:
-        """One moment."""
+        """Return a period that consists of the single moment `time`."""
         return cls(root, table, Period(time, time), offset=offset)
 
     @property
@@ -104,7 +113,7 @@ class Backup(msgspec.Struct, frozen=True, omit_defaults=True):
     size: int = 0
     available: bool = False
     expires: float = 0.0
-    """Set for a system backup."""
+    """For a system backup, the time of its table's deletion plus `SYSTEM_BACKUP_S`. 0 for any other."""
     deleted_by: int = 0
     """The operation id of the one DeleteBackup that succeeds."""
     exact: bool = False
@@ -118,11 +127,11 @@ class Backup(msgspec.Struct, frozen=True, omit_defaults=True):
 
     @property
     def lost_s(self) -> float:
-        """By how much damage has moved a system backup ahead of its table's deletion."""
+        """The seconds of changes that a system backup lacks, because damage forced it to an earlier moment."""
         return round(self.expires - SYSTEM_BACKUP_S - self.locked_s - self.created, 3) if self.expires else 0.0
 
     def moved_to(self, source: ArchivedPeriod) -> Backup:
-        """An unfinished system backup at an earlier moment."""
+        """Return this unfinished system backup, moved to an earlier moment."""
         return replace(self, source=source, created=source.calendar_time / 1000, exact=False)
 
     def is_of(self, root: ArchiveRoot) -> bool:
@@ -139,7 +148,7 @@ class BackupManifest(msgspec.Struct, frozen=True):
 
 
 class ReadingJob(msgspec.Struct, frozen=True):
-    """The member of any job's details that keeps a period in the archive while the job runs."""
+    """The part of any job's details that names the period which it reads. The archive keeps that while it runs."""
 
     archived: ArchivedPeriod | None = None
 
@@ -182,7 +191,10 @@ def restore_job_id(table_id: str) -> str:
 
 
 def restored_table(table: Table, name: str, table_id: str, now: float, scope: Scope = Scope.TABLE_RESTORE) -> Table:
-    """Return a new table with the settings that this kind of restore keeps."""
+    """Return a new table with the settings that this kind of restore, the `scope`, keeps.
+
+    Its id is 0 until auto-admin assigns one. The derived indexes, global and vector ones, start as CREATING.
+    """
 
     def kept(owner: Table | Index) -> dict[str, Any]:
         return values_in(owner, scope) | {"throughput": Throughput(owner.throughput.read, owner.throughput.write)}

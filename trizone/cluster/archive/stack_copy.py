@@ -1,4 +1,8 @@
-"""Copies of CloudFormation stacks in the archive. The archive takes a stack's row as it is, without reading it."""
+"""Copies of CloudFormation stacks in the archive. The archive takes a stack's row as it is, without reading it.
+
+Stacks are rows of an internal table. Each current stack has one object in its cluster's folder of the archive, which is
+called a *history* and named by `root`.
+"""
 
 from __future__ import annotations
 
@@ -18,7 +22,11 @@ STACK_OBJECT: Final = re.compile(r"[a-zA-Z][-a-zA-Z0-9]{0,127}\.[0-9a-f]{8}")
 
 
 class StackCopy(msgspec.Struct, frozen=True, omit_defaults=True):
-    """A stack's row. It has the values of NoEcho parameters, so with the `keys` of its table `body` is an envelope."""
+    """A copy of a stack's row.
+
+    `body` has the secret values of NoEcho parameters. If the table of stacks is encrypted, so is `body`, and `keys`
+    are that table's wrapped keys.
+    """
 
     name: str
     body: bytes
@@ -37,6 +45,7 @@ class StackCopy(msgspec.Struct, frozen=True, omit_defaults=True):
 
     @property
     def _place(self) -> bytes:
+        """The associated data of the encryption, which binds the body to the stack's name."""
         return f"archive/stacks/{self.name}".encode()
 
 

@@ -1,5 +1,9 @@
 """Translates between the calendar and a table's archive times, and knows which times are in doubt. Pure.
 
+The *calendar* is the cluster's wall clock, in which users name the time to restore. The archiver records its jumps in
+the `Timeline` of each table's manifest. A *doubt* is a period in which the calendar may have been wrong or was unknown,
+and a restore to such a time is refused. As a bound, 0 means "since the beginning", and `FOREVER` "without an end".
+
 Archive times order a table's changes, so they never fall. They equal the calendar's milliseconds until that is set
 back, and are ahead of it by an *offset* from then on. No stored time is ever rewritten.
 
@@ -59,6 +63,7 @@ class Timeline(msgspec.Struct, frozen=True, omit_defaults=True):
         jumps = (*self.jumps, jump)
         known_since = self.known_since
         if len(jumps) > JUMPS_MAX:
+            # The doubts that rest on the forgotten jump must stay, so all times up to their end become doubtful.
             known_since = max([known_since, *(each.last for each in _misdated(jumps) if each.first <= jumps[0].first)])
             jumps = tuple(each for each in jumps[1:] if each.last > known_since)
         return replace(self, offset=self.offset - min(0, jump.size), jumps=jumps, known_since=known_since)
@@ -87,12 +92,12 @@ class Timeline(msgspec.Struct, frozen=True, omit_defaults=True):
 
     def archive_time(self, calendar_time: int) -> int:
         """Return the archive time that restores a time of the calendar. Raises DoubtfulTimeError."""
-        before = FOREVER
+        before = FOREVER  # in the calendar, the start of the reliable period after the one being tried
         for first, last in reversed(list(self._reliable())):
             offset = self.offset_at(first)
             if calendar_time + offset > last:
                 raise DoubtfulTimeError(last - offset, before)
-            if calendar_time + offset >= first or not first:
+            if calendar_time + offset >= first or not first:  # a period from 0 has no lower bound
                 return calendar_time + offset
             before = first - offset
         raise DoubtfulTimeError(0, before)
@@ -105,7 +110,7 @@ class Timeline(msgspec.Struct, frozen=True, omit_defaults=True):
                 raise DoubtfulTimeError(self.calendar_time(after), self.calendar_time(self.first_reliable(jump.last)))
 
     def first_reliable(self, time: int, calendar_time: int = 0) -> int:
-        """Return the first archive time that is not in doubt, and not before either time. Without one, `time`."""
+        """Return the first archive time that is reliable and not before either argument; `time` if there is none."""
         for first, last in self._reliable():
             if (found := max(first, time, calendar_time + self.offset_at(first))) <= last:
                 return found
@@ -146,14 +151,16 @@ def _around(back: Jump, ahead: Sequence[Jump]) -> Period:
     calendar may have been ahead from the start.
     """
     large = [jump for jump in ahead if jump.size + back.size >= -JUMP_MS]
+    # Of the jumps ahead that are at least as large, earlier ones may be the error, and later ones the correction.
     causes = [jump for jump in large if jump.first < back.first]
     corrections = [jump for jump in large if jump not in causes]
     if measured := [jump for jump in causes if jump.is_measured]:
-        causes = measured
+        causes = measured  # an unmeasured jump may be mere downtime, so measured ones are the better evidence
         corrections = [jump for jump in corrections if jump.is_measured]
-    partial = [jump for jump in ahead if jump.is_measured and jump.first > back.first]
-    last = corrections[0].last if corrections else max(jump.last for jump in (back, *partial))
+    partial_corrections = [jump for jump in ahead if jump.is_measured and jump.first > back.first]
+    last = corrections[0].last if corrections else max(jump.last for jump in (back, *partial_corrections))
     if causes:
         return Period(causes[0].first, last)
-    is_undone = bool(corrections) and corrections[0].size <= -2 * back.size  # the rest is the time of the restarts
+    # A later jump of up to twice the size undoes this one. Its excess counts as the time that the restarts took.
+    is_undone = bool(corrections) and corrections[0].size <= -2 * back.size
     return Period(back.first if is_undone else 0, last)

@@ -1,4 +1,13 @@
-"""Sends sorted rows to the partitions of a table that is being filled, as blocks that are one log entry each."""
+"""Sends sorted rows to the partitions of a table that is being filled, as blocks that are one log entry each.
+
+Restores, imports and index backfills use it. A row is a tuple (row key, item size, JSON). A load may take several
+*rounds*, each in key order. Every block carries a number, its *fence*. A partition refuses a block whose fence is below
+the highest that it has seen from the same *source*, so a late block cannot undo newer writes. The source is the
+partition whose items an index gets, or 0 for the job that fills a table.
+
+`JobSteps` makes the work yield to clients: `rest` pauses while they are active, and `begin` keeps a wait from counting
+as work.
+"""
 
 from __future__ import annotations
 
@@ -24,7 +33,7 @@ from trizone.dynamo.table import Table
 
 BLOCK_BYTES, BLOCK_ROWS = 512 << 10, 1024
 BLOCKS_IN_FLIGHT: Final = 4
-"""Beside clients, blocks are smaller, and only one is in flight."""
+"""While clients are active, blocks are smaller, and only one is in flight."""
 RETRY_INTERVAL_S: Final = 0.1
 
 _Result = TypeVar("_Result")
@@ -81,7 +90,7 @@ class BlockLoader:
             await stop(*[task for task, _, _ in in_flight])
 
     async def raise_fence(self) -> None:
-        """Have every partition refuse the source's blocks below this loader's fence."""
+        """Have every partition refuse the source's blocks below this loader's fence, by sending an empty block."""
 
         async def send(partition: Partition) -> None:
             block = storage_pb2.Block(source=self._source, fence=self._fence)
@@ -106,7 +115,7 @@ class BlockLoader:
             partition = self._calls.topology.partition_for(table.id, rows[0][0])
         except LookupError:
             raise StalePlanError from None
-        count = bisect_left(rows, (partition.high,))
+        count = bisect_left(rows, (partition.high,))  # the rows below the partition's exclusive upper bound
         block = storage_pb2.Block(first_key=rows[0][0], last_key=rows[count - 1][0])
         block.rows, block.source, block.fence = encode_rows(rows[:count]), self._source, self._fence
         await self._send(Call.to(partition, table, block))

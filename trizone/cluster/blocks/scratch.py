@@ -119,10 +119,11 @@ class ScratchFile:
             raise OSError(errno.EBADF, "the temporary file is closed")
         if self._file is None:
             self._file = self._scratch.disk.open(self._path, create=True)
-            self._scratch.disk.remove(self._path)
+            self._scratch.disk.remove(self._path)  # the open file lives on without a name
         return self._file
 
     def _opened(self, data: bytes, extent: Extent) -> bytes:
+        """Verify a stored piece, and return it decrypted."""
         if crc32(data) == extent.crc:
             with suppress(EnvelopeError):
                 return data if self._cipher is None else self._cipher.open(data, b"")

@@ -3,6 +3,9 @@
 Rows gather in memory, and are written to a temporary file as a sorted *run* of small *chunks*. Reading merges the runs,
 and holds up to two chunks of each. Without a usable file the sorter is simply full after one run: its user then loads
 the rows in more rounds, which is slower but needs no space.
+
+Restores, imports and index backfills use it. A row is a tuple (row key, item size, JSON). `JobSteps` makes the work
+yield to clients: `rest` pauses while they are active, and `begin` keeps a wait for the disk from counting as work.
 """
 
 from __future__ import annotations
@@ -43,7 +46,7 @@ class _SortedRun:
     rows: list[BlockRow] = field(default_factory=list)
     chunks: deque[Extent] = field(default_factory=deque)
     chunk_rows: int = 0
-    """Of the last chunk that was read."""
+    """The number of rows in the last chunk that was read. The run gets another only when it has at most so many."""
 
 
 class Sorter:
@@ -58,7 +61,7 @@ class Sorter:
         self._file: ScratchFile | None = None
         self._runs: list[_SortedRun] = []
         self._rows: dict[bytes, BlockRow] = {}
-        self._run_began_at = 0  # by `size`
+        self._run_began_at = 0  # the value of `size` when the current run began
         self._merge_bytes = 0
 
     async def add(self, rows: Sequence[BlockRow], steps: JobSteps) -> None:
@@ -151,6 +154,7 @@ def _chunks(rows: list[BlockRow]) -> Iterator[list[BlockRow]]:
 def _take_lowest(runs: Sequence[_SortedRun]) -> list[BlockRow]:
     """Remove and return the rows that no row of a later chunk can precede. Later runs replace earlier ones' rows."""
     each_max = max(RUN_PAGE_ROWS_MIN, PAGE_ROWS // len(runs))
+    # Each run offers up to `each_max` rows. Up to the lowest of their last keys, all rows are in memory.
     bound = min(run.rows[min(each_max, len(run.rows)) - 1][0] for run in runs)
     taken: dict[bytes, BlockRow] = {}
     for run in runs:

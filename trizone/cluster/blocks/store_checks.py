@@ -1,4 +1,8 @@
-"""Has the storage nodes verify the stores of a table or an index that was just filled, before it serves."""
+"""Has the storage nodes verify the stores of a table or an index that was just filled, before it serves.
+
+A *store* holds one replica's rows on its node's disk. A node repairs any damage that it finds, so the caller only polls
+until the checks have ended. The *scrub* is the node's periodic check of all its stores.
+"""
 
 from __future__ import annotations
 
@@ -15,7 +19,7 @@ ANSWER_AFTER_S: Final = 0.5
 """A node answers after this time even if it has not finished."""
 CALL_TIMEOUT_S: Final = 4 * ANSWER_AFTER_S
 CHECKED_BYTES_MIN = 1 << 20
-"""Less than this is left to the checks of each read and to the scrub, so that small jobs wait for no node."""
+"""Callers leave a smaller load to the checks of each read and to the scrub, so that small jobs wait for no node."""
 
 
 async def verify_stores(transport: Transport, topology: Callable[[], Topology], table: int) -> None:

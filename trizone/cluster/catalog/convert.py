@@ -77,6 +77,8 @@ def table_from_wire(record: common_pb2.TableRecord) -> CatalogTable:
 def partition_to_wire(partition: Partition) -> common_pb2.PartitionRecord:
     """A partition's record."""
     keys = partition.keys
+    # On the wire, `low` and `high` are inclusive hashes of partition keys. The exact bounds `low_key` and `high_key`
+    # are set only where a split has cut between the items of one partition key.
     hashes = KeyRange.of_hashes(keys.first_hash, keys.last_hash)
     return common_pb2.PartitionRecord(
         partition=partition.id,
@@ -180,7 +182,10 @@ def update_to_wire(update: CatalogUpdate) -> common_pb2.CatalogUpdate:
 
 
 def update_from_wire(update: common_pb2.CatalogUpdate) -> CatalogUpdate:
-    """A change of catalog and topology. The services of one process decode each delta only once."""
+    """A change of catalog and topology. The services of one process decode each delta only once.
+
+    An update with `from_version` 0 is the whole catalog, and is not cached.
+    """
     return _shared_update(update.SerializeToString()) if update.from_version else _decoded_update(update)
 
 
@@ -213,7 +218,10 @@ def _decoded_update(update: common_pb2.CatalogUpdate) -> CatalogUpdate:
 
 
 def append_to_wire(message: Append) -> members_pb2.Append:
-    """A leader's entries, outside storage nodes."""
+    """Encode the log entries that a leader sends to a follower. Storage nodes have another form.
+
+    `lowest` says that the leader's log starts here. Only such a message carries the membership.
+    """
     return members_pb2.Append(
         epoch=message.epoch,
         previous_position=message.previous_position,

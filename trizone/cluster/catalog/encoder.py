@@ -36,6 +36,7 @@ def _follow(
     before: Mapping[int, CatalogTable | Partition],
     after: Mapping[int, CatalogTable | Partition],
 ) -> None:
+    """Update `encoded`, the cached bytes by id, for the records that differ between `before` and `after`."""
     for id_ in differing(before, after):
         if id_ in after:
             encoded[id_] = _encode(after[id_])

@@ -13,7 +13,7 @@ from trizone.cluster.catalog.records import RecordKind, Value
 JobState: TypeAlias = Literal["RUNNING", "COMPLETED", "FAILED", "CANCELLED"]
 
 ENDED_JOBS_MAX = 200
-"""Of each kind."""
+"""How many ended jobs of each kind the catalog keeps."""
 ENDED_JOBS_KEPT_S = 90 * 86_400
 """As long as DynamoDB lists exports and imports."""
 INDEX_JOB = "index"
@@ -31,7 +31,7 @@ class PartProgress(msgspec.Struct, frozen=True, omit_defaults=True):
 
     @property
     def fraction(self) -> float:
-        """From 0 to 1."""
+        """The share that is done, from 0 to 1."""
         if self.finished:
             return 1.0
         return min(1.0, self.done / self.total) if self.total else 0.0
@@ -71,7 +71,7 @@ class Job(msgspec.Struct, frozen=True, omit_defaults=True):
 
     @property
     def fraction(self) -> float:
-        """From 0 to 1. Parts are weighted by their totals once all of these are known."""
+        """The share that is done, from 0 to 1. Parts are weighted by their totals once all of these are known."""
         parts = self.parts.values()
         if self.state == "COMPLETED":
             return 1.0

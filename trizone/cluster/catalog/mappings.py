@@ -1,4 +1,7 @@
-"""Event source mappings in the catalog."""
+"""The catalog records of event source mappings, with their limits and HTTP paths.
+
+As in AWS Lambda, a mapping sends a table's stream to a function. Its *consumer* is the code that delivers the records.
+"""
 
 from __future__ import annotations
 
@@ -17,7 +20,7 @@ ALL_BYTES_MAX: Final = 4 << 20
 API_PATH: Final = "/2015-03-31/event-source-mappings"
 TAGS_PATH: Final = "/2017-03-31/tags"
 HOST_PATH: Final = "/trizone/triggers/"
-"""The routes by which a router hosts a consumer in another process: this, the mapping's UUID, a slash and a method."""
+"""A consumer in another process reaches its stream and progress through a router, at this path plus UUID/METHOD."""
 
 
 def check_room(records: Records, mapping: EventSourceMapping) -> None:

@@ -1,4 +1,9 @@
-"""A partition's record in the catalog: its range, its replicas and its lineage."""
+"""A partition's record in the catalog: its range, its replicas and its lineage.
+
+A partition is a range of a table's keys, replicated by a Raft-like protocol whose terms are called epochs. Auto-admin
+writes into this record what it wants, and storage nodes carry that out. So an *order* to split or to drop a replica is
+a field of the record. A *learner* receives the log but does not vote yet.
+"""
 
 from __future__ import annotations
 
@@ -9,8 +14,10 @@ from trizone.cluster.key_range import KeyRange, Split
 
 
 class PartitionState(IntEnum):
-    """DROPPED is the order to drop exactly the replicas listed. A SEALED partition has split: its children own its
-    keys, and it serves only its changes. The numbers are those of the wire.
+    """The stage of a partition's life.
+
+    DROPPED is the order to drop exactly the replicas listed. A SEALED partition has split: its children own its
+    keys, and it serves only its past changes, such as stream records. The numbers are those of the wire.
     """
 
     ACTIVE = 0
@@ -53,7 +60,8 @@ class DropOrder:
 class Partition:
     """A table's row keys from `low`, inclusive, to `high`, exclusive, and their replicas.
 
-    `replicas` should exist. All but the `leaving` ones (by id) should vote; those are dropped once the others vote.
+    `replicas` lists the replicas that auto-admin wants to exist.
+    All but the `leaving` ones (by id) should vote; those are dropped once the others vote.
     `membership_version` is the newest that a leader reported to auto-admin. `preferred_leader` is a replica id, or 0
     for no preference. `founders` are the ids of the initial voters and never change. Every later replica starts as a
     learner. `parent` is 0 unless a split created the partition; `children` are the left and the right one.
@@ -97,12 +105,15 @@ class Partition:
 
     @property
     def replaced(self) -> ReplicaPlace | None:
-        """The full replica that the pending change set out to replace. Abandoned replacements have higher ids."""
+        """The full replica that the pending change set out to replace.
+
+        `leaving` may also list replacements that were given up. Ids rise, so the original has the lowest.
+        """
         place = self.replica(min(self.leaving)) if self.leaving else None
         return None if place is None or place.log_only else place
 
     def began_lazy(self) -> bool:
-        """Whether its leader was its only founder. Only a cluster in a single process creates such partitions."""
+        """Whether it was created *lazy*, with its leader as the only replica. Only a single-process cluster does so."""
         return self.founders == (self.first_leader,)
 
     def is_lazy(self) -> bool:

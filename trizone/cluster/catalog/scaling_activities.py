@@ -1,4 +1,8 @@
-"""The catalog records that list the latest changes made by auto scaling, and its targets without a resource."""
+"""The catalog records that list the latest changes made by auto scaling, and its targets without a resource.
+
+As in AWS Application Auto Scaling, a *target* is the read or write capacity of one table or index, with *bounds*: a
+minimum and a maximum. Policies change the capacity within the bounds, and scheduled actions change the bounds.
+"""
 
 from __future__ import annotations
 

@@ -1,5 +1,9 @@
 """When a scheduled action of auto scaling runs. Times are seconds since the epoch, and 0 is never.
 
+A schedule is `at(...)`, `rate(...)` or `cron(...)`. An action may have a `start` and an `end`, and `due` is its next
+run. Weekdays count from 1 for Sunday. In cron's days, L means the last, W the nearest workday, and FRI#2 the month's
+second Friday.
+
 Sources: "Scheduled scaling" in Application Auto Scaling's user guide, and EventBridge's dialect of cron.
 """
 
@@ -23,13 +27,15 @@ _MONTHS: Final = ("JAN", "FEB", "MAR", "APR", "MAY", "JUN", "JUL", "AUG", "SEP",
 _WEEKDAYS: Final = ("SUN", "MON", "TUE", "WED", "THU", "FRI", "SAT")
 _SUNDAY, _SATURDAY = 1, 7
 _REPEATED_MAX: Final = timedelta(hours=2)
-"""While daylight saving repeats local times, later ones have passed already."""
+"""While daylight saving repeats local times, later ones have passed already. A backward search starts so much later."""
 
 _Days = Callable[[list[int]], list[int]]
 """From the weekday of each day of a month to the days that match."""
 
 
 class _Cron(NamedTuple):
+    """The sorted values that each field matches. `after` finds the next run, and `until` the latest one."""
+
     minutes: list[int]
     hours: list[int]
     days: _Days
@@ -43,16 +49,19 @@ class _Cron(NamedTuple):
         return next((each for each in self._matches(time, zone, -1) if each <= time), 0)
 
     def _matches(self, time: float, zone: tzinfo, way: int) -> Iterator[float]:
-        """Forward (1) or backward (-1) from the local hour of `time`."""
+        """Yield the matching times, forward (`way` is 1) or backward (-1) from the local hour of `time`."""
         local = datetime.fromtimestamp(time, zone)
+        # (year, month, day, hour). `fold` is set during the second pass through a repeated local time.
         start = (local + _REPEATED_MAX if local.fold and way < 0 else local).timetuple()[:4]
         for date in self._dates(start[:3], way):
             for hour in (each for each in self.hours[::way] if date != start[:3] or way * (each - start[3]) >= 0):
                 at = partial(_instant, zone, *date, hour)
-                if at(self.minutes[0]) or at(self.minutes[-1]):
+                if at(self.minutes[0]) or at(self.minutes[-1]):  # otherwise daylight saving skips this hour
                     yield from filter(None, map(at, self.minutes[::way]))
 
     def _dates(self, start: tuple[int, ...], way: int) -> Iterator[tuple[int, int, int]]:
+        """Yield each matching (year, month, day) from the date `start` on, in the direction `way`."""
+        # `monthrange` gives the weekday of the first day, with 0 for Monday, and the month's length.
         days = cache(lambda first, length: self.days([(first + 1 + day) % 7 + 1 for day in range(length)])[::way])
         years = [each for each in self.years if way * (each - start[0]) >= 0]
         for year, month in product(years[::way], self.months[::way]):
@@ -62,14 +71,14 @@ class _Cron(NamedTuple):
 
 
 def _instant(zone: tzinfo, year: int, month: int, day: int, hour: int, minute: int) -> float:
-    """0 for a local time that daylight saving skips."""
+    """Return the timestamp of a local time, or 0 if daylight saving skips it."""
     found = datetime(year, month, day, hour, minute, tzinfo=zone).timestamp()
     local = datetime.fromtimestamp(found, zone)
     return found if (local.day, local.hour, local.minute) == (day, hour, minute) else 0
 
 
 def first_run(action: ScheduledAction, now: float) -> float:
-    """Of an action that is put now. Raises ApiError if its schedule or time zone is invalid."""
+    """Return the first run of an action that is put now. Raises ApiError if its schedule or time zone is invalid."""
     schedule, zone = _parse(action.schedule), _zone(action.timezone)
     if isinstance(schedule, datetime):
         time = schedule.replace(tzinfo=zone).timestamp()
@@ -82,7 +91,7 @@ def first_run(action: ScheduledAction, now: float) -> float:
 
 
 def last_and_next_run(action: ScheduledAction, now: float) -> tuple[float, float]:
-    """Of an action that is due. Raises ApiError if this machine lacks its time zone."""
+    """Return a due action's latest run up to now, and its next. Raises ApiError if this machine lacks its time zone."""
     schedule, now = _parse(action.schedule), max(action.due, min(now, action.end or now))
     if isinstance(schedule, datetime):
         return action.due, 0
@@ -112,7 +121,7 @@ def _zone(name: str) -> tzinfo:
 
 @lru_cache(maxsize=256)
 def _parse(text: str) -> datetime | int | _Cron:
-    """A local time, an interval in seconds, or cron's fields."""
+    """Parse a schedule into a local time, an interval in seconds, or cron's fields."""
     try:
         if match := re.fullmatch(r"at\(((?:19[7-9]|2[01]\d)\d-\d\d-\d\dT\d\d:\d\d:\d\d)\)", text, re.ASCII):
             return datetime.fromisoformat(match[1])
@@ -159,7 +168,7 @@ def _nearest_workday(weekdays: list[int], near: int) -> list[int]:
 
 
 def _values(field: str, low: int, high: int, names: tuple[str, ...] = ()) -> list[int]:
-    """A list of values, ranges and steps. A range may wrap, as in FRI-MON."""
+    """Expand a field's list of values, ranges and steps. A range may wrap, as in FRI-MON."""
     found: set[int] = set()
     for part in field.split(","):
         span, slash, step = part.partition("/")

@@ -1,4 +1,9 @@
-"""The catalog's records about splits, and the number of partitions that a table's throughput needs."""
+"""The catalog's records about splits, and the number of partitions that a table's throughput needs.
+
+A split divides a parent partition into a left and a right child. A global index has its rows in a nameless table of its
+own: `Index.table` is that table's id, and its `index_of` is the base table's. *Warm throughput* is DynamoDB's term for
+the units a second that a table can serve at once, in either billing mode.
+"""
 
 from __future__ import annotations
 
@@ -30,6 +35,7 @@ class SplitDetail(msgspec.Struct, frozen=True, omit_defaults=True):
     left: int
     right: int
     blocked_since: float = 0.0
+    """Since when an obstacle, such as a missing leader, has held the split up; 0 if there is none."""
 
 
 class SplitSummary(msgspec.Struct, frozen=True, omit_defaults=True):
@@ -49,7 +55,7 @@ def split_summary(topology: Topology) -> SplitSummary:
 
 
 def shown_name(topology: Topology, table: Table) -> str:
-    """TABLE, TABLE/INDEX, TABLE (deleted) or `INTERNAL_NAME`."""
+    """Return the name that commands show: TABLE, TABLE/INDEX, TABLE (deleted) or `INTERNAL_NAME`."""
     if table.deleted_name:
         return table.deleted_name + DELETED_MARK
     base = topology.table(table.index_of)
@@ -66,7 +72,7 @@ def partitions_needed(topology: Topology, table: Table, index: Index | None = No
     if table.billing == "PAY_PER_REQUEST" and table.on_demand_switches and policy_of(topology).applies_to(table):
         write = max(write, limits.on_demand_write_units)
     elif (read, write) == (limits.on_demand_read_units, limits.on_demand_write_units):
-        read = write = 0
+        read = write = 0  # these are just the initial values
     read, write = max(read, owner.throughput.read), max(write, owner.throughput.write)
     return ceil(max(read / limits.partition_read_units, write / limits.partition_write_units))
 

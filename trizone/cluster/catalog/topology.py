@@ -3,6 +3,10 @@
 Auto-admin produces it. Storage nodes keep a durable copy, and routers one in memory. It advances by `CatalogUpdate`s,
 each either a full copy (`from_version` 0) or a delta. The map is a hint: the replicas' logs are authoritative for
 membership and leaders.
+
+Views are ordered by (epoch, version), and a delta applies only within one epoch. A partition owns a table's encoded
+*row keys* from `low`, inclusive, to `high`, exclusive. It is *active* until it is dropped or splits; after a split it
+is *sealed*. `feature_level` limits the formats that may be written, and a process must support `required_level`.
 """
 
 from __future__ import annotations
@@ -173,7 +177,7 @@ class Topology:
         return found.table if found else None
 
     def live_table(self, table: int) -> Table | None:
-        """The table of this id, unless it was deleted. `table` also finds its remains."""
+        """The table of this id, unless it was deleted. A deleted one that is kept has a `deleted_name`."""
         found = self.table(table)
         return None if found is None or found.deleted_name else found
 
@@ -240,7 +244,7 @@ class Topology:
         return {table: tuple(sorted(found, key=lambda each: each.id)) for table, found in sealed.items()}
 
     def with_split(self, parent: int, split: Split) -> Topology:
-        """A view for routing in which `parent` has split; this same object unless `parent` is active.
+        """Return a view for routing with a split that auto-admin has yet to record; `self` unless `parent` is active.
 
         The children list the parent's replicas: the nodes are right, the replica ids are not.
         """

@@ -1,4 +1,8 @@
-"""The catalog's records of the strongly consistent tables for which this region is the witness."""
+"""The catalog's records of the strongly consistent tables for which this region is the witness.
+
+Three regions order the writes of such a global table through a replicated log, its *journal*. A *witness* keeps the
+journal and votes, but has no table.
+"""
 
 from __future__ import annotations
 

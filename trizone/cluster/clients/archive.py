@@ -1,4 +1,9 @@
-"""Calls to the archiver, which runs in auto-admin's leader."""
+"""Calls to the archiver, which runs in auto-admin's leader.
+
+The archiver copies tables to the *archive*, the folder or bucket with backups. There is one method, and the request's
+fields select its work. With `table`, the archiver brings that table up to date. With `probe`, it looks for an object
+that the caller has written, which proves that both have the same archive. An empty request only asks for the time.
+"""
 
 from __future__ import annotations
 
@@ -39,7 +44,7 @@ class ArchiveClient:
     async def window(self, table: int) -> RecoveryWindow | None:
         """The table's restorable times, up to now if the archive can catch up within seconds. Raises ApiError."""
         reply = await self._call(admin_pb2.ArchiveRequest(table=table))
-        if not reply.latest_ms:
+        if not reply.latest_ms:  # the table has no restorable times
             return None
         source = ArchivedPeriod(reply.root, table, Period(reply.earliest_ms, reply.latest_ms))
         return RecoveryWindow(source, msgspec.json.decode(reply.timeline or b"{}", type=Timeline))
@@ -56,6 +61,7 @@ class ArchiveClient:
         try:
             reply = await self._call(admin_pb2.ArchiveRequest(table=table.id))
         finally:
+            # The archiver sets `source` when it fixes the backup's moment. If it has not, delete the record again.
             backup = await self._records.change(BACKUPS, key, lambda found: found if found and found.source else None)
         if backup is None:
             raise ApiError(
@@ -65,7 +71,10 @@ class ArchiveClient:
         return key, backup
 
     async def probe(self, store: ObjectStore, process: str, random: RandomSource) -> str:
-        """Why the archiver cannot read an object written to `store`, or "". Raises ApiError and ObjectStoreError."""
+        """Write a test object to `store`, and return why the archiver cannot read it, or "" if it can.
+
+        Raises ApiError and ObjectStoreError.
+        """
         name = random.bytes(8).hex()
         await store.put(PROBES + name, b"")
         try:
@@ -76,7 +85,10 @@ class ArchiveClient:
     async def check_shared(
         self, store: ObjectStore, process: str, random: RandomSource, leads: Callable[[], bool] = lambda: False
     ) -> None:
-        """Probe until that succeeds. A failure shows in the log and the status, but requests are served meanwhile."""
+        """Probe until that succeeds. A failure shows in the log and the status, but requests are served meanwhile.
+
+        A member of auto-admin also stops once it `leads`, because it is then the archiver itself.
+        """
         logged = ""
         while not leads():
             try:
@@ -85,7 +97,7 @@ class ArchiveClient:
             except ObjectStoreError as error:
                 problem = f"the archive cannot be written: {error}"
             except ApiError:
-                problem = logged
+                problem = logged  # the call has failed, which says nothing new about the archive
             if problem != logged:
                 _log.error("%s", logged := problem)
             await asyncio.sleep(PROBE_AGAIN_S)

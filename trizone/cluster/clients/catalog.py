@@ -2,6 +2,10 @@
 
 Auto-admin may be down for any time. The copy then stays in use, and storage nodes supply theirs (`Node/Catalog`) to a
 process that starts meanwhile. Of several copies, the one with the highest (epoch, version) counts.
+
+Normally auto-admin's leader pushes each change over a stream, the *watch*. Version 0 means that there is no copy yet,
+and a request with that version asks for the whole catalog. An update also names the feature level that processes must
+support. If this one is too old for it, `refused` raises.
 """
 
 from __future__ import annotations
@@ -142,6 +146,7 @@ class CatalogClient:
         return self._refreshing
 
     async def _catch_up(self, epoch: int, version: int) -> None:
+        """Wait briefly for the watch to deliver a change that this process has made, and otherwise fetch it."""
         if not (self.watching and await self.wait_for(epoch, version, REFRESH_TIMEOUT)):
             await self.refresh()
 
@@ -165,7 +170,7 @@ class CatalogClient:
         try:
             await stream.send(self._watch_request(self._topology.version).SerializeToString())
             async for update in updates:
-                self._stream = stream
+                self._stream = stream  # only an update shows that this member leads
                 if not self._take(update):
                     await stream.send(self._watch_request(0).SerializeToString())
         finally:
@@ -239,6 +244,7 @@ class CatalogClient:
         epoch, version = self._topology.at
         request = node_pb2.CatalogRequest(cluster_id=self._cluster_id, epoch=epoch, version=version).SerializeToString()
         known = {*self._seeds, *(node.address for node in self._topology.nodes.values())}
+        # Ask every `stride`-th node, beginning one further at each poll.
         self._polls, stride = self._polls + 1, 1 + len(known) // NODES_ASKED_MAX
         addresses = sorted(known)[self._polls % stride :: stride]  # neighbours tend to share a zone
 

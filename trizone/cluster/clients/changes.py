@@ -22,7 +22,11 @@ _log = logging.getLogger(__name__)
 
 
 class CatalogChanges:
-    """`catch_up(epoch, version)` waits until the process's copy of the catalog shows a change."""
+    """Sends changes of the catalog to auto-admin's leader, the only process that may make them.
+
+    `catch_up(epoch, version)` waits until this process's copy of the catalog shows a change, so that the caller's
+    next request sees it.
+    """
 
     def __init__(self, admin: AdminClient, cluster_id: str, catch_up: Callable[[int, int], Awaitable[None]]) -> None:
         self._admin = admin
@@ -33,10 +37,11 @@ class CatalogChanges:
     async def create_table(
         self, table: Table, record: CatalogRecord | None = None, *, inherits_key: bool = False
     ) -> Table:
-        """Create `table`, whose id auto-admin assigns. Returns the catalog's version once this process sees it.
+        """Create `table`, whose id auto-admin assigns. Return the stored definition once this process sees it.
 
-        A new `record` is stored in the same change, except by release 288832b. Raises ApiError: auto-admin's, or
-        `ServiceUnavailable` when none answers. `inherits_key`: see `TableRequest`.
+        A `record`, such as the job that fills the table, is stored in the same change, except by an auto-admin of
+        release 0.2.0. `inherits_key` says that the table's KMS key comes from a backup or another region, and not from
+        a client. Raises ApiError: auto-admin's, or `ServiceUnavailable` when none answers.
         """
         wire = None if record is None else record_to_wire(record)
         request = admin_pb2.TableRequest(
@@ -69,7 +74,10 @@ class CatalogChanges:
     async def change_record(
         self, kind: RecordKind[Value], record_id: str, modify: Callable[[Value | None], Value | None]
     ) -> Value | None:
-        """As `RecordClient.change`, and wait until the process's copy shows the result."""
+        """Replace a record's value by `modify(value)`, and return that once this process's copy shows it.
+
+        None stands for a missing record. `modify` runs again after a conflict.
+        """
         value = await self._records.change(kind, record_id, modify)
         await self._catch_up(*self._records.visible_at)
         return value
@@ -85,7 +93,7 @@ class CatalogChanges:
             raise unavailable("No auto-admin answers") from None
 
     async def drop_tombstones(self, tables: list[int]) -> None:
-        """Drop the tombstones of these deleted tables. Raises ApiError."""
+        """Drop the definitions of deleted global tables that were kept to notify other regions. Raises ApiError."""
         await self._submit("Admin/DropTombstones", admin_pb2.TableRequest(tombstones=tables))
 
     async def _submit(self, method: str, request: admin_pb2.TableRequest) -> admin_pb2.TableReply:

@@ -66,7 +66,7 @@ class AdminConnection:
             cluster_id=self.cluster_id, epoch=epoch, version=version, supported_level=SUPPORTED_LEVEL
         )
         update = await self.call("Admin/Refresh", request, common_pb2.CatalogUpdate)
-        if not update.version:
+        if not update.version:  # a member of another cluster sends no catalog
             raise validation(f"Auto-admin is of cluster {update.cluster_id}, not of {self.cluster_id}.")
         self._topology = self._topology.with_update(update_from_wire(update))
         return self._topology
@@ -77,10 +77,13 @@ class AdminConnection:
 
 
 class AdminCommand(msgspec.Struct, Generic[Result], frozen=True, forbid_unknown_fields=True):
-    """The names of subclasses and of their fields are on the wire. An answer has the type that `run` returns."""
+    """The base of all commands. A subclass's fields are its arguments, and its `run` carries it out.
+
+    The names of subclasses and of their fields are on the wire. An answer has the type that `run` returns.
+    """
 
     async def run(self, admin: AdminConnection) -> Result:
-        """Raises ApiError."""
+        """Carry out the command and return its result. Raises ApiError, as do all subclasses."""
         raise NotImplementedError
 
 
@@ -90,7 +93,7 @@ class Throttling(AdminCommand[tuple[str, dict[str, str]]], frozen=True):
     mode: Mode | None = None
 
     async def run(self, admin: AdminConnection) -> tuple[str, dict[str, str]]:
-        """Raises ApiError."""
+        """Store any new mode, and then read the current state."""
         if (mode := self.mode) is not None:
             _check_level(await admin.topology())
             await admin.records.change(POLICIES, POLICY_ID, lambda old: replace(old or DEFAULT_POLICY, mode=mode))
@@ -106,7 +109,7 @@ class ThrottleTable(AdminCommand[bool], frozen=True):
     switch: Literal["on", "off", "default"]
 
     async def run(self, admin: AdminConnection) -> bool:
-        """Raises ApiError."""
+        """Store the switch, which overrides the cluster's mode. "default" is stored as an empty text."""
         _check_level(topology := await admin.topology())
         switch = "" if self.switch == "default" else self.switch
         table = await _change_table(admin, self.table, lambda old: replace(old, throttling=switch))
@@ -141,13 +144,17 @@ def _check_level(topology: Topology) -> None:
 
 
 class DetachTable(AdminCommand[tuple[str, Journal | None]], frozen=True):
-    """Returns the table's region and journal. With `unsafe`, it first orders the replicator to end the journal here."""
+    """Detaches a strongly consistent global table from its other regions. Without `unsafe`, it changes nothing.
+
+    Returns the table's region and *journal*, the log through which its regions order their writes. A *witness* region
+    has only that log.
+    """
 
     table: str
     unsafe: bool = False
 
     async def run(self, admin: AdminConnection) -> tuple[str, Journal | None]:
-        """Raises ApiError."""
+        """With `unsafe`, set the journal's state to FORCED, which orders the replicator to end the journal here."""
         topology = await admin.topology()
         if topology.table_named(self.table) is None and self.table in witnessed_names(topology):
             raise validation(f"This region is only the witness of {self.table}, so it has no table to detach.")
@@ -158,14 +165,14 @@ class DetachTable(AdminCommand[tuple[str, Journal | None]], frozen=True):
 
 
 class SplitPartition(AdminCommand[str], frozen=True):
-    """Orders a split of TABLE or TABLE/INDEX, and returns its job's id. `at` is as for `cut_at`."""
+    """Orders a split of TABLE or TABLE/INDEX, and returns its job's id. `at` and `partition` are optional."""
 
     table: str
     at: Any = None
     partition: Annotated[int, msgspec.Meta(ge=0, le=2**63 - 1)] = 0
 
     async def run(self, admin: AdminConnection) -> str:
-        """Raises ApiError."""
+        """Find the table and send the order. `at` is the key at which the right child begins (see `cut_at`)."""
         topology = await admin.topology()
         tables = {shown_name(topology, each.table): each.table for each in topology.tables.values()}
         tables.pop(INTERNAL_NAME, None)
@@ -184,7 +191,10 @@ class SplitPartition(AdminCommand[str], frozen=True):
 
 
 def _internal_table(topology: Topology, name: str, partition_id: int) -> Table | None:
-    """Internal tables share one name. It means the ledger, unless the partition is another's."""
+    """Return the internal table that the operator means, or None if `name` is not the one that they all share.
+
+    That is the one with this partition, and by default the ledger, which holds the outcomes of transactions.
+    """
     if name != INTERNAL_NAME:
         return None
     partition = topology.partition(partition_id)
@@ -198,7 +208,7 @@ class ReadJob(AdminCommand[Job], frozen=True):
     id: str
 
     async def run(self, admin: AdminConnection) -> Job:
-        """Raises ApiError."""
+        """Read the job from the current catalog."""
         if (job := JOBS.get((await admin.topology()).records, self.id)) is None:
             raise unavailable(f"The catalog no longer has the job {self.id}.")
         return job
@@ -239,7 +249,7 @@ class ManageNodes(AdminCommand[tuple[list[NodeStatus], str]], frozen=True):
     node: str = ""
 
     async def run(self, admin: AdminConnection) -> tuple[list[NodeStatus], str]:
-        """Raises ApiError."""
+        """Send the change, and return the nodes with auto-admin's note."""
         request = admin_pb2.NodeRequest(cluster_id=admin.cluster_id, node=self.node, change=self.change.upper())
         reply = await admin.call("Admin/Nodes", request, admin_pb2.NodeReply, "nodes cannot be listed or changed now")
         if reply.error_message:
@@ -258,5 +268,6 @@ def _status(state: admin_pb2.NodeState) -> NodeStatus:
         replicas=state.replicas,
         leaving=state.leaving,
         leaders=state.leaders,
+        # For a node that is not reporting, 0 means unknown and not full.
         disk_free=state.disk_free if state.disk_free or state.state in ("live", "draining") else None,
     )

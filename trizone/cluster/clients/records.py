@@ -42,7 +42,7 @@ class RecordClient:
                     if body != current.body:
                         sent = True
                         current = await self._call(CatalogRecord(key, body, current.version), write=True)
-                    if body == current.body:
+                    if body == current.body:  # otherwise another writer came first, and `current` is its record
                         return value
         except (NoLeaderError, TimeoutError):
             if sent:
@@ -50,7 +50,7 @@ class RecordClient:
             raise unavailable("No auto-admin answers: the catalog cannot be changed now") from None
 
     async def _call(self, record: CatalogRecord, *, write: bool) -> CatalogRecord:
-        """The record as the call left it, or as it found it in a conflict."""
+        """Read the record, or write it if its version is unchanged. Return what is stored, an empty body if nothing."""
         request = admin_pb2.RecordRequest(cluster_id=self._cluster_id, record=record_to_wire(record), write=write)
         reply = await self._admin.call(METHOD, request, admin_pb2.RecordReply, TIMEOUT_S)
         if reply.error_type != Conflict.TYPE:

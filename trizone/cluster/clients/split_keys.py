@@ -1,4 +1,9 @@
-"""Turns the key that an operator names for a split into a row key. Pure."""
+"""Turns the key that an operator names for a split into a row key. Pure.
+
+A *row key* is the hash of the partition key, followed by the encoded sort key. A split divides a partition into a left
+and a right child at such a key. `table` may also be the table that holds an index's rows; it then has `index_of` set.
+Its keys may have several attributes each, or for a vector index none at all.
+"""
 
 from __future__ import annotations
 
@@ -21,6 +26,7 @@ def cut_at(table: Table, at: object) -> bytes:
     if not (names := table.keys.attributes):
         raise validation(f"The vector index {table.index_name} has no HASH attribute, so split it without a key")
     if isinstance(at, Mapping):
+        # The names must be the first ones of the schema. Otherwise no values count, which fails the check below.
         values: Sequence[object] = [at[name] for name in names[: len(at)]] if set(at) == set(names[: len(at)]) else []
     else:
         values = at if isinstance(at, list | tuple) else [at]
@@ -37,6 +43,7 @@ def cut_at(table: Table, at: object) -> bytes:
 
 
 def _typed(name: str, kind: str, value: object) -> dict[str, Any]:
+    """Return the value as an AttributeValue of the type `kind`: S, N or B. Raises ApiError."""
     if isinstance(value, Mapping):
         value = value.get(kind)
     is_scalar = value is not None and not isinstance(value, bool | list | tuple | set | Mapping)

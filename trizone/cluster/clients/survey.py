@@ -27,7 +27,7 @@ QUICK_TIMEOUT_S = 0.3
 
 
 class Survey(msgspec.Struct, frozen=True):
-    """The answers stay serialized, so that a router passes them on without work for each partition."""
+    """The answers of one region. They stay serialized, so that a router passes them on without work per partition."""
 
     region: str
     catalog: bytes
@@ -79,7 +79,7 @@ async def take_survey(
     )
     replies = {address: admin_pb2.StatusReply.FromString(answer) for address, answer in from_admins.items()}
     catalog = _newest(reply.catalog for reply in replies.values())
-    if not any(reply.member.serving for reply in replies.values()):
+    if not any(reply.member.serving for reply in replies.values()):  # no member leads
         copies = await _call_all(transport, from_nodes, "Node/Catalog", to_node)
         catalog = _newest([catalog, *map(common_pb2.CatalogUpdate.FromString, copies.values())])
     answered = {node_pb2.Report.FromString(answer).node.node for answer in from_nodes.values()}
@@ -113,7 +113,10 @@ async def connected_routers(
 
 
 def _of_relayed_nodes(answers: Iterable[bytes], members: Iterable[admin_pb2.StatusReply]) -> list[bytes]:
-    """Return auto-admin's reports of the nodes that did not answer, but that a relay reaches. They are not down."""
+    """Return auto-admin's reports of the nodes that did not answer, but are not down.
+
+    These are the nodes to which another node says that it *relays* requests, for a process whose own link is broken.
+    """
     reports = [node_pb2.Report.FromString(answer) for answer in answers]
     relayed = {link.node for report in reports for link in report.broken_links if link.is_relayed}
     missing = relayed - {report.node.node for report in reports}
@@ -126,6 +129,7 @@ def _newest(catalogs: Iterable[common_pb2.CatalogUpdate]) -> common_pb2.CatalogU
 
 
 def _member_only(reply: admin_pb2.StatusReply) -> bytes:
+    """Serialize a member's reply without the catalog and the nodes' reports, which the survey has separately."""
     return admin_pb2.StatusReply(
         routers=reply.routers,
         pid=reply.pid,

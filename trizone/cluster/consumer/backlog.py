@@ -1,4 +1,9 @@
-"""How far a mapping is behind, from its stored progress. It needs no running consumer."""
+"""How far a mapping is behind, from its stored progress. It needs no running consumer.
+
+A *mapping* sends a table's stream to a function. Test helpers use this to wait until it has caught up. Its progress has
+a position for each shard, where delivery goes on. A listed shard's `head` is the position after its newest record, or
+`FINISHED` if it is closed. Positions are texts that compare with the records' sequence numbers.
+"""
 
 from __future__ import annotations
 
@@ -14,7 +19,7 @@ READS_AT_ONCE: Final = 16
 
 
 async def first_waiting(host: Host, progress: MappingProgress, listing: Listing) -> list[Record]:
-    """Of each listed shard, the first record that is not over and that existed at the listing. Raises ApiError.
+    """Return each shard's first record that awaits delivery and existed when `listing` was taken. Raises ApiError.
 
     With a fixed listing, an empty result means that all writes before it are handled.
     """

@@ -1,4 +1,9 @@
-"""What a consumer needs: a host, which is a router or stands for one, and a sink for its batches."""
+"""The two interfaces through which a stream consumer (consumer.py) reaches the outside.
+
+A consumer runs one event source *mapping*, which sends a table's stream to a function. The `Host`, a router or a proxy
+for one, gives it the stream and stores its progress. The `Sink` takes its batches. A *position* in a shard is a text:
+a sequence number, `OLDEST` or `FINISHED`. A *lane* is one of the concurrent deliveries within a shard.
+"""
 
 from __future__ import annotations
 
@@ -27,7 +32,8 @@ class ShardRecords(msgspec.Struct, frozen=True, omit_defaults=True):
     """Records of a shard, and the position after them, which is `FINISHED` at the end of a closed one.
 
     `at_head`: there were no newer records. `trimmed`: records at the wanted position may have expired. `faulty`: an
-    injected fault may affect their delivery. `lacks_start`: `trimmed` for a read from `OLDEST`.
+    injected fault may affect their delivery. `lacks_start`: the read was from `OLDEST`, and the shard's first records
+    may have expired.
     """
 
     records: list[Record]
@@ -69,7 +75,11 @@ class Host(Protocol):
         ...
 
     async def save(self, progress: MappingProgress, holder: str) -> bool:
-        """Store it if `holder` owns an earlier version, or without a holder if it follows the stored version."""
+        """Store the progress by compare-and-set, and return whether that succeeded.
+
+        The stored progress must be an earlier version whose owner is `holder`. With an empty `holder`, as when a
+        consumer takes over, any owner will do, but the stored version must be exactly the previous one.
+        """
         ...
 
     async def add_failure(self, failure: Failure) -> None:

@@ -1,6 +1,7 @@
 """Lets a consumer use a `Host` in another process. Each method is one request, whose body lists its arguments in JSON.
 
-`RemoteHost` is the consumer's side, and `answer` the router's.
+A consumer delivers a table's stream to a function. Its `Host` (ports.py, which documents the methods) reads the stream
+and stores the progress. `RemoteHost` is the consumer's side, and `answer` the router's.
 """
 
 from __future__ import annotations

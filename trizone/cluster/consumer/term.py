@@ -1,4 +1,10 @@
-"""What the shards of one mapping share while a consumer owns it: the checkpoint, the status and the limits."""
+"""What the shards of one mapping share while a consumer owns it: the checkpoint, the status and the limits.
+
+A *mapping* sends a table's stream to a function. A *term* is one period in which a consumer holds the mapping's lease,
+and so is the only one that delivers. consumer.py creates a `Term` for it. Each shard's worker then reads records from
+the `Host`, filters them and delivers them to the `Sink`, all through that object. The lease saves `progress()`. A
+record is *over* once it is handled, filtered out or given up.
+"""
 
 from __future__ import annotations
 
@@ -24,11 +30,11 @@ from trizone.dynamo.triggers.progress import CALL_FAILED, OK, READ_FAILED, Mappi
 OWN_BYTES: Final = 1 << 20
 MAPPING_BYTES_MAX: Final = 32 << 20
 PROCESS_BYTES_MAX: Final = 256 << 20
-"""A mapping reads ahead while it holds less than the first, or less than the second and its process the third."""
+"""A mapping may always read ahead up to `OWN_BYTES`, and further while it and its process are below these limits."""
 SMALL_PAGE, PAGE_MIN, PAGE_MAX = 10, 100, 1_000
 """Records in a page. The largest is only for a function that works."""
 FILTERED_AT_ONCE: Final = (32, 32 << 10)
-"""Records and bytes."""
+"""The most records and bytes that are filtered without yielding to the event loop."""
 SLOW_FILTER_S: Final = 0.005
 READS_AT_ONCE: Final = 8
 CALLS_AT_ONCE: Final = 100
@@ -49,7 +55,7 @@ class SharedLimits:
 
 
 class Term:
-    """`handled`, `dropped`, `failures` and `failed_calls` count from its beginning."""
+    """The state of one term. `handled`, `dropped`, `failures` and `failed_calls` count from its beginning."""
 
     def __init__(
         self,
@@ -70,7 +76,7 @@ class Term:
         """By shard: the time of the oldest record that has been read and is not over."""
         self._sink, self._stored, self._shared = sink, stored, shared
         self._error = stored.error, stored.error_ms
-        self._problems: dict[object, tuple[str, int]] = {}
+        self._problems: dict[object, tuple[str, int]] = {}  # by failing delivery or request: (result, since in ms)
         self._held_bytes = self._calls = 0
         self._reads, self._call_slots = asyncio.Semaphore(READS_AT_ONCE), asyncio.Semaphore(CALLS_AT_ONCE)
         self._may_call, self._no_calls = asyncio.Event(), asyncio.Event()
@@ -78,13 +84,16 @@ class Term:
         self._no_calls.set()
 
     def now_ms(self) -> int:
-        """Since the epoch."""
+        """Return the milliseconds since the epoch."""
         return int(self.clock.wall() * 1000)
 
     # --- status ---
 
     def progress(self) -> MappingProgress:
-        """What to store."""
+        """Return the progress to store: the current positions, and the totals including earlier terms.
+
+        `result` is Lambda's LastProcessingResult: a problem that lasts in any shard, or else that of the last call.
+        """
         stored, (error, error_ms) = self._stored, self._error
         return replace(
             stored,
@@ -105,7 +114,7 @@ class Term:
         return max(0, now_ms - min((*self.waiting_since_ms.values(), *unread), default=now_ms)) / 1000
 
     def note_error(self, error: str) -> None:
-        """Make it the last error."""
+        """Record the error as the mapping's latest, with the current time."""
         self._error = error, self.now_ms()
 
     def report(self, who: object, error: str, result: str = CALL_FAILED) -> None:
@@ -124,7 +133,8 @@ class Term:
                 try:
                     return await request()
                 except ApiError as error:
-                    if outage.retries or refusal.retries:  # a changed table or a split fails one request
+                    # The first failure is not reported, because a changed table or a split fails one request.
+                    if outage.retries or refusal.retries:
                         self.report(request, error.message, READ_FAILED)
                     await asyncio.sleep((outage if error.status >= 500 else refusal).next())
         finally:

@@ -2,6 +2,8 @@
 
     format u8 (0xE1) | key number u24 | salt, 8 bytes | nonce, 12 bytes | ciphertext | tag, 16 bytes
 
+To *seal* is to encrypt into this form, and to *open* is to decrypt. The first 12 bytes are the envelope's *head*.
+
 The subkey is HKDF-Expand with SHA-256 of the data key, with a label and the first 12 bytes as its info. Nonces are
 random, since positions repeat in replaced log entries and in sibling partitions. NIST SP 800-38D allows 2^32 random
 nonces per key, so each cipher draws a salt of its own, and a new one after `USES_MAX` envelopes.
@@ -40,7 +42,7 @@ class EnvelopeError(Exception):
 
 
 def is_sealed(data: bytes) -> bool:
-    """Whether `data` has an envelope's form. This decides only between formats whose plain form never begins so."""
+    """Whether `data` has an envelope's form. Use it only for data whose plain form never begins with 0xE1."""
     return len(data) >= OVERHEAD_BYTES and data[:1] == _FORMAT
 
 
@@ -97,7 +99,9 @@ class TableCipher:
     def open_page(
         self, rows: Iterable[tuple[bytes, bytes]], low: bytes, high: bytes, header: struct.Struct, size_max: int
     ) -> tuple[bytes, list[bytes], int]:
-        """Open each (associated key, envelope) while low <= key < high, in one loop, because queries spend most here.
+        """Decrypt a query's page from `rows`, pairs of a key and an envelope, for as long as low <= key < high.
+
+        Each key is its envelope's associated data. All is done in one loop, because queries spend most time here.
 
         Each plain value is a `header`, whose only field is a size, and a body. The row that brings the sum of the sizes
         to `size_max` is the last. Returns the last key, the bodies and that sum. Raises EnvelopeError.
@@ -110,7 +114,7 @@ class TableCipher:
                 if not low <= key < high:
                     break
                 head, nonce = split(sealed)
-                if head != known:
+                if head != known:  # always true for the first row, which so sets `decrypt`
                     known, decrypt = head, (self._subkeys.get(head) or self._derive(head)).decrypt
                 plain, last_key = decrypt(nonce, sealed[ciphertext], key), key
                 bodies.append(plain[body])
@@ -127,6 +131,7 @@ class TableCipher:
         self._uses_left = USES_MAX
 
     def _derive(self, head: bytes) -> AESGCM:
+        """Derive and cache the subkey for this head. The HMAC is the first and only block of HKDF-Expand."""
         key = self._keys.get(head[:-_SALT_BYTES])
         if key is None:
             raise EnvelopeError("encrypted data is damaged, or names a data key that its table does not have")

@@ -1,5 +1,7 @@
 """The file with the master keys of encryption at rest, and the key service that reads it.
 
+The file stands in for AWS KMS. A master key *wraps*, that is encrypts, the data keys that encrypt a table's rows.
+
 It is TOML: `format`, a `checksum` of all ids and versions, and one `[[keys]]` table for each `MasterKey`, with versions
 in base64. Keys and versions are only ever added. A wrapped data key has the format of `security.secrets`.
 """
@@ -104,7 +106,7 @@ def create_key_file(path: Path, random: RandomSource) -> None:
 
 def change_keys(path: Path, change: Callable[[MasterKeys], MasterKeys]) -> MasterKeys:
     """Replace the file atomically, one writer at a time. Raises KeyFileError, and then the file is as it was."""
-    read_keys(path)
+    read_keys(path)  # reports an unusable file before the lock is tried
     with _locked(path) as target:
         keys = change(read_keys(target))
         _write(target, keys)
@@ -113,12 +115,12 @@ def change_keys(path: Path, change: Callable[[MasterKeys], MasterKeys]) -> Maste
 
 @contextmanager
 def _locked(path: Path, *, create: bool = False) -> Iterator[Path]:
-    """The file behind any link, while its folder is locked."""
+    """Lock the file's folder against other writers, and yield the file's path with symbolic links resolved."""
     try:
         target = Path(os.path.realpath(path))
         if create:
             target.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
-            for folder in target.parents[1:3]:
+            for folder in target.parents[1:3]:  # makes the names of up to two new folders durable
                 with suppress(PermissionError):
                     sync_directory(folder)
         descriptor = os.open(target.parent, os.O_RDONLY | os.O_CLOEXEC)
@@ -162,31 +164,32 @@ def _checksum(keys: MasterKeys) -> str:
 class KeyFileService:
     """The `KeyService` of `encryption_key_file`, which it reads again after a change. Its first key is the default.
 
-    A file that lacks a table's key is a wrong or outdated copy, and no decision about that key.
+    A file that lacks a table's key is a wrong or outdated copy. That raises KeyUnreachableError, as an outage does.
+    Only a disabled key raises KeyRefusedError for a table that uses it.
     """
 
     def __init__(self, settings: Settings, random: RandomSource) -> None:
-        """Raises KeyFileError."""
+        """Read the key file. Raises KeyFileError."""
         self._path, self._random = Path(settings.encryption_key_file), random
         self._default_prefix = f"arn:aws:kms:{settings.region}:{DEFAULT_ACCOUNT_ID}"
         self._keys = read_keys(self._path)
         self._read_at: tuple[int, ...] = ()
 
     async def describe(self, key: str) -> str:
-        """The ARN has the region and account of `key`."""
+        """Return the ARN of the key that `key` names, in the same region and account. "" names the default key."""
         keys = self._current()
         if (found := find_key(keys, key) if key else keys[0]) is None:
             raise no_such_key(key)
         arn = f"{key.rpartition(':')[0] or self._default_prefix}:key/{found.id}"
-        self._versions(arn)
+        self._versions(arn)  # raises if the key is disabled
         return arn
 
     async def wrap(self, master: str, plain: bytes, context: Mapping[str, str]) -> bytes:
-        """With the key's newest version."""
+        """Encrypt a data key with the master key's newest version."""
         return self._versions(master).encrypt(plain, _context_text(context), self._random)
 
     async def unwrap(self, master: str, wrapped: bytes, context: Mapping[str, str]) -> bytes:
-        """With the version that wrapped it."""
+        """Decrypt a data key with the version that wrapped it."""
         try:
             return self._versions(master).decrypt(wrapped, _context_text(context))
         except SecretError:
@@ -200,7 +203,7 @@ class KeyFileService:
             raise self._lacks(f"the key {master}")
         if not key.enabled:
             raise KeyRefusedError(DISABLED, f"{master} is disabled.")
-        return Keyring(key.versions[::-1])
+        return Keyring(key.versions[::-1])  # a Keyring encrypts with its first key
 
     def _lacks(self, what: str) -> KeyUnreachableError:
         return KeyUnreachableError(f"{self._path} lacks {what}: use the newest copy of this cluster's key file.")

@@ -1,4 +1,12 @@
-"""Keeps the unwrapped data keys of tables in a process's memory, and notices when the key service refuses them."""
+"""Keeps the unwrapped data keys of tables in a process's memory, and notices when the key service refuses them.
+
+*Data keys* encrypt a table's rows. The catalog has them as `TableKeys`, *wrapped* (encrypted) under a `master` key of
+the key service, which is a key file or a KMS server. A new wrapping keeps the set's `id` and adds a data key, so the
+longer set is the newer one.
+
+The service may *refuse* a key, as when it is disabled, or be *unreachable*, which says nothing about the key. To
+*check* a table's keys is to have the service unwrap them.
+"""
 
 from __future__ import annotations
 
@@ -52,7 +60,7 @@ class KeyRing:
         """Called when keys arrive, are refused, or are accepted again."""
         self._clock, self._random, self._interval_s = clock, random, check_interval_s
         self._entries: dict[str, _RingEntry] = {}
-        self._unreachable: dict[str, str] = {}
+        self._unreachable: dict[str, str] = {}  # by master key: why the last call got no decision
         self._calls = asyncio.Semaphore(CALLS_MAX)
         self._tasks = Tasks()
         self._is_checking = False
@@ -104,6 +112,7 @@ class KeyRing:
         self.service.close()
 
     def _entry(self, keys: TableKeys) -> _RingEntry:
+        """Return the entry of these keys. If they are new or newly wrapped, begin to unwrap them in the background."""
         entry = self._entries.get(keys.id)
         if entry is None:
             entry = self._entries[keys.id] = _RingEntry(keys)
@@ -118,6 +127,7 @@ class KeyRing:
         return entry
 
     async def _keep_checking(self) -> None:
+        """Check all keys once per interval, and in between those that are neither in memory nor refused."""
         due = self._clock.boottime() + self._interval_s
         while True:
             await asyncio.sleep(min(RETRY_S, self._interval_s))
@@ -132,7 +142,11 @@ class KeyRing:
             await asyncio.gather(*map(self._check_group, by_master.values()))
 
     async def _check_group(self, entries: list[_RingEntry]) -> None:
-        """Tables with one master key take turns to stand for all, so that a quiet round costs one call."""
+        """Check the entries of one master key. They take turns to stand for all, so a quiet round costs one call.
+
+        If that one is newly refused, all others are checked too, and otherwise only the refused and incomplete ones.
+        If the master key as a whole is refused, the entries that have this refusal already are skipped.
+        """
         first = min(entries, key=lambda entry: entry.checked)
         before = first.error
         await asyncio.wait([self._check_soon(first)])
@@ -151,6 +165,7 @@ class KeyRing:
         return entry.task
 
     async def _check(self, entry: _RingEntry) -> None:
+        """Unwrap the entry's keys, and call the watchers if keys have arrived or a refusal has begun or ended."""
         before, keys = (len(entry.plain), entry.error is None), None
         async with self._calls:
             while keys is not entry.keys:  # it may be wrapped again meanwhile
@@ -162,6 +177,7 @@ class KeyRing:
                 watcher()
 
     async def _unwrap(self, entry: _RingEntry, keys: TableKeys) -> None:
+        """Unwrap the missing data keys, or else the last one again to test the master key. Record the outcome."""
         known, error = dict(entry.plain), None
         try:
             for key in [each for each in keys.data_keys if each.number not in known] or keys.data_keys[-1:]:

@@ -1,4 +1,8 @@
-"""The interface of a key service, which wraps the data keys of tables, and its two ways to fail."""
+"""The interface of a key service, which wraps the data keys of tables, and its two ways to fail.
+
+*Data keys* encrypt a table's rows. To *wrap* one is to encrypt it under a master key that only the service has.
+key_file.py and kms.py implement the interface.
+"""
 
 from __future__ import annotations
 
@@ -13,7 +17,7 @@ DATA_KEY_BYTES: Final = 32
 class KeyRefusedError(Exception):
     """The service has decided that a key must not be used. The text is DynamoDB's, and `code` is that of AWS KMS.
 
-    Unless it `is_of_whole_key`, other tables may still use the key.
+    If `is_of_whole_key` is false, the refusal may concern only one table, and others may still use the master key.
     """
 
     def __init__(self, code: str, reason: str, request_id: str = "", *, is_of_whole_key: bool = True) -> None:
@@ -32,7 +36,7 @@ def no_such_key(key: str, request_id: str = "") -> KeyRefusedError:
 
 
 class KeyService(Protocol):
-    """Every call may raise KeyRefusedError and KeyUnreachableError."""
+    """The holder of the master keys. Every call may raise KeyRefusedError and KeyUnreachableError."""
 
     async def describe(self, key: str) -> str:
         """The ARN of the usable key that the ARN of a key or alias names. "" names the service's default key."""

@@ -16,12 +16,13 @@ _URL_NAMESPACE: Final = bytes.fromhex("6ba7b8119dad11d180b400c04fd430c8")  # RFC
 
 def uuid_text(content: bytes, version: int) -> str:
     """The UUID of this version that is made of the first 16 bytes."""
+    # The third group begins with the version, and the fourth with the variant bits 10 (RFC 9562).
     text = content[:16].hex()
     return f"{text[:8]}-{text[8:12]}-{version}{text[13:16]}-{8 | content[8] >> 4 & 3:x}{text[17:20]}-{text[20:]}"
 
 
 def aws_managed_key(arn: str) -> str:
-    """The ARN that stands for the AWS managed key in the region and account of another ARN."""
+    """Make up a stable ARN for the AWS managed key in the region and account of `arn`: a UUID 5 of its alias."""
     prefix = arn.rpartition(":")[0]
     digest = sha1(_URL_NAMESPACE + f"{prefix}:{AWS_KEY}".encode(), usedforsecurity=False).digest()
     return f"{prefix}:key/{uuid_text(digest, 5)}"

@@ -51,7 +51,11 @@ class _Decrypted(msgspec.Struct, rename="pascal"):
 
 
 class KmsService:
-    """A `KeyService`."""
+    """A `KeyService` that has a KMS server encrypt (wrap) and decrypt (unwrap) the data keys of tables.
+
+    Calls raise KeyRefusedError if the server says that a key must not be used, and KeyUnreachableError for any other
+    failure.
+    """
 
     def __init__(self, settings: Settings, clock: Clock) -> None:
         key = emulator_key(settings.kms_access_key_id, settings.kms_secret_access_key, settings.region, "kms")
@@ -60,7 +64,11 @@ class KmsService:
         self._usable_until: dict[str, float] = {}
 
     async def describe(self, key: str) -> str:
-        """An ARN in the placeholder account names a key of the account that the credentials belong to."""
+        """Return the ARN of the usable key that `key` names, or of the default key for "".
+
+        An ARN in Trizone's placeholder account is sent as a bare id or alias, so that KMS looks in the account that
+        the credentials belong to.
+        """
         key = key or self._default
         is_local = key.startswith(f"arn:aws:kms:{self._region}:{DEFAULT_ACCOUNT_ID}:")
         key_id = key.rpartition(":")[2].removeprefix("key/") if is_local else key
@@ -73,12 +81,12 @@ class KmsService:
         return found.arn
 
     async def wrap(self, master: str, plain: bytes, context: Mapping[str, str]) -> bytes:
-        """Encrypt."""
+        """Encrypt a data key under the key with the ARN `master`."""
         request = {"KeyId": master, "Plaintext": b64encode(plain).decode(), "EncryptionContext": dict(context)}
         return (await self._call("Encrypt", master, request, _Encrypted)).ciphertext_blob
 
     async def unwrap(self, master: str, wrapped: bytes, context: Mapping[str, str]) -> bytes:
-        """Decrypt. The key's state is checked too, since emulators decrypt with a key that is pending deletion."""
+        """Decrypt a data key. Check the master key first, since emulators decrypt with one pending deletion."""
         if (now := self._clock.boottime()) >= self._usable_until.get(master, now):
             await self.describe(master)
             self._usable_until[master] = now + STATE_KEPT_S
@@ -101,7 +109,8 @@ class KmsService:
             raise self._failure(operation, key, error) from None
 
     def _failure(self, operation: str, key: str, error: ApiError) -> Exception:
-        if error.status == 200:
+        """Classify the server's error as a refusal of the key or as an outage."""
+        if error.status == 200:  # a successful response that could not be decoded
             return KeyUnreachableError(f"{self._client.url} did not answer {operation} as KMS does.")
         code, reason = ("", "") if error.type == NOT_AN_API_ERROR else (error.type[:100], error.message[:500])
         request_id = error.request_id[:100]

@@ -91,11 +91,11 @@ class FaultAgent:
         return (await self._call(action, seconds)).faults
 
     async def leases(self, seconds: float) -> list[str]:
-        """Return the names of the leases that have not ended. Raises FaultError."""
+        """Return the names of the active leases, whose faults end unless a client renews them. Raises FaultError."""
         return (await self._call(messages.ListFaults(), seconds)).leases
 
     async def catch_up(self, seconds: float) -> None:
-        """Wait at most `seconds` until this process has every state that another one may have."""
+        """Wait at most `seconds` until this process has applied the controller's newest state."""
         with suppress(FaultError, TimeoutError):
             async with asyncio.timeout(seconds):
                 newest = (await self._call(CountHit([]), seconds)).version  # this counts nothing

@@ -1,4 +1,10 @@
-"""The JSON messages between the fault controller in auto-admin and the other processes. None of them is stored."""
+"""The JSON messages between the fault controller in auto-admin and the other processes. None of them is stored.
+
+Users inject faults to test their applications. Routers send the controller a `FaultCommand`, and it publishes the
+resulting `FaultState` to the *agent* in every process. A *hit* is a request that a fault has affected. A *lease* is a
+name that a client keeps renewing, so that its faults end when it dies. The *supervisor*, such as `trizone up`, kills
+and suspends nodes for the controller.
+"""
 
 from __future__ import annotations
 
@@ -16,7 +22,11 @@ TRANSITIONS_MAX: Final = 500
 
 
 class AgentHello(msgspec.Struct, frozen=True):
-    """`name` is a storage node's name, or another process's role. `process` is its `TimeKeeper`'s name."""
+    """An agent's first message.
+
+    `name` is a storage node's name, or another process's role. `process` is the name that operators and faults use for
+    this one process, such as "router at HOST:PORT".
+    """
 
     cluster_id: str
     name: str
@@ -99,7 +109,10 @@ class ClearFaults(msgspec.Struct, frozen=True, tag=True):
 
 
 class CountHit(msgspec.Struct, frozen=True, tag=True):
-    """Count a request against the first of these faults that is still active. `iterator` is a digest."""
+    """Count a request against the first of these faults that is still active.
+
+    For the fault expired-iterator, `iterator` is the digest of the request's shard iterator.
+    """
 
     ids: list[int]
     iterator: str = ""

@@ -1,4 +1,9 @@
-"""The description of a fault. The Python API, the command line, scenario files and the HTTP route all use it."""
+"""The description of a fault. The Python API, the command line, scenario files and the HTTP route all use it.
+
+A *fault* is a failure that a user injects on purpose, to test an application. `KINDS` lists which options each kind
+takes, `_OPTION_HELP` says what they mean, and `fault_from` validates a user's input against them. A *hit* is a request
+that a fault has affected. A client may tie its faults to a *lease* that it renews, so that they end when it dies.
+"""
 
 from __future__ import annotations
 

@@ -50,9 +50,9 @@ class RegionLinks:
         self._transport = transport
         self._is_cut = False
         self._latency_s = 0.0
-        self._added_there_s: dict[str, float] = {}
+        self._added_there_s: dict[str, float] = {}  # by address: the latency that the serving end adds
         self._asking: dict[str, asyncio.Task[None]] = {}
-        self._streams: dict[_DistantStream, None] = {}
+        self._streams: dict[_DistantStream, None] = {}  # an ordered set
         self._tasks = Tasks()
 
     def apply(self, state: FaultState) -> None:
@@ -76,7 +76,7 @@ class RegionLinks:
         return Handlers({**handlers.unary, **unary, LATENCY: self._tell_latency}, {**handlers.streams, **streams})
 
     async def call(self, address: str, method: str, message: bytes, timeout: float) -> bytes:  # noqa: ASYNC109
-        """As `Transport.call`."""
+        """Make a call, with half of this end's latency before it and half after. Raises TransportError."""
         self._watch(address)
         added_s = self._added_here_s(address)
         if added_s >= timeout:
@@ -88,7 +88,7 @@ class RegionLinks:
         return answer
 
     async def open_stream(self, address: str, method: str) -> Stream:
-        """As `Transport.open_stream`."""
+        """Open a stream whose messages get this end's latency. Raises TransportError."""
         self._watch(address)
         self._check_connected()
         return self._distant(await self._transport.open_stream(address, method), partial(self._added_here_s, address))
@@ -121,6 +121,7 @@ class RegionLinks:
         return distant
 
     async def _travel(self, seconds: float) -> None:
+        """Wait out a message's delay. Raises CutOffError if the region is cut off before or after it."""
         if seconds and not self._is_cut:
             await asyncio.sleep(seconds)
         self._check_connected()
@@ -152,7 +153,7 @@ class _InFlight:
 
     def __init__(self, latency_s: Callable[[], float]) -> None:
         self._latency_s = latency_s
-        self._messages: deque[tuple[float, bytes | None]] = deque()
+        self._messages: deque[tuple[float, bytes | None]] = deque()  # (time of arrival, message)
         self._bytes = 0
         self._changed = asyncio.Event()
         self._is_closed = False
@@ -246,6 +247,7 @@ class _DistantStream:
             task.cancel()
 
     def _sends_directly(self) -> bool:
+        """Return whether to bypass the queue. The first latency starts its task, which stays to keep the order."""
         if self._is_closed:
             raise CutOffError("the stream to the other region has ended")
         if self._sending is None and self._latency_s():

@@ -55,6 +55,7 @@ class SyncDelay:
         """Hold the calling thread for the delay."""
         if not self.seconds or threading.get_ident() == self._loop_thread:
             return
+        # Each poll asks the loop to set an event. If it fails to do so many times in a row, it counts as blocked.
         began, loop_has_run, blocked_polls = self._clock.boottime(), threading.Event(), 0
         while (pause_s := self._next_pause_s(began)) > 0 and blocked_polls < BLOCKED_POLLS_MAX:
             self._loop.call_soon_threadsafe(loop_has_run.set)
@@ -86,7 +87,7 @@ class _SlowFile(LocalFile):
 class _SlowDisk(LocalDisk):
     def __init__(self, delay: SyncDelay) -> None:
         self._delay = delay
-        self._file = partial(_SlowFile, delay)
+        self._file = partial(_SlowFile, delay)  # `LocalDisk.open` wraps each descriptor with this
 
     def sync_directory(self, path: str) -> None:
         self._delay.block()
@@ -98,7 +99,7 @@ class _SlowInlineExecutor(InlineExecutor):
         self._delay = delay
 
     async def run(self, function: Callable[[], T]) -> T:
-        await asyncio.sleep(0)
+        await asyncio.sleep(0)  # as in the base class, callbacks that are due run first
         if self._delay.seconds:
             await self._delay.wait()
         return function()

@@ -18,7 +18,10 @@ class LoopStalls:
         self._closed = threading.Event()
 
     def follow(self, faults: Sequence[Fault]) -> None:
-        """Stall as the newest of these faults asks, or not at all if there is none."""
+        """Stall as the newest of these faults asks, or not at all if there is none.
+
+        In every `period` seconds, the loop runs for the fault's `share` of the time and is blocked for the rest.
+        """
         fault = faults[-1] if faults and not self._closed.is_set() else None
         if fault == self._fault:
             return
@@ -38,5 +41,5 @@ class LoopStalls:
         self._timer = asyncio.get_running_loop().call_later(run_s, self._stall, run_s, stall_s)
 
     def _stall(self, run_s: float, stall_s: float) -> None:
-        self._closed.wait(stall_s)
+        self._closed.wait(stall_s)  # blocks the loop's thread on purpose
         self._run_for(run_s, stall_s)

@@ -17,7 +17,7 @@ OK: Final = "ok"
 UNKNOWN: Final = "unknown"
 """The outcome of a change that was interrupted, and may have been made."""
 RECORDS_KEPT: Final = 200
-"""Of changes, of verified senders' refusals, and of other refusals."""
+"""How many records stay in memory of each kind: changes, refusals of senders with a valid signature, and others."""
 REFUSALS_BURST: Final = 200
 
 _log = logging.getLogger(AUDIT_LOGGER)
@@ -34,7 +34,7 @@ class AdminChange(NamedTuple):
 class AuditRecord(msgspec.Struct, frozen=True, kw_only=True):
     """One change or attempt. `time` is in seconds since the epoch, and `outcome` is `OK`, `UNKNOWN` or an error's type.
 
-    `user` is empty unless a signature has proved it, and then `access_key` is only the one that the request claims.
+    `user` is empty unless a signature has proved it. Without one, `access_key` is only what the request claims.
     `via` is the id of the request that has caused this one, such as a stack's deployment.
     """
 

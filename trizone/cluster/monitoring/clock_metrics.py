@@ -1,4 +1,8 @@
-"""The metrics of a process's clock."""
+"""The metrics of a process's clock.
+
+Each process's `TimeKeeper` compares its clock with those of the region's zones. While no two zones agree on the time,
+the process deletes nothing by age, such as expired items.
+"""
 
 from __future__ import annotations
 

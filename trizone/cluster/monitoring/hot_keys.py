@@ -12,7 +12,10 @@ CAPACITY_STEP_SECONDS = 10
 
 
 class HotKey(msgspec.Struct, frozen=True):
-    """`key` has the key attributes in DynamoDB's JSON. It is None if no item has the key: nodes see only its hash."""
+    """A much used key, with the id of its partition and its traffic or throttle events per second.
+
+    `key` has the key attributes in DynamoDB's JSON. It is None if no item has the key: nodes see only its hash.
+    """
 
     key: dict[str, Any] | None
     hash: str

@@ -1,5 +1,8 @@
 """The slow and failed requests that a router keeps without a watcher, and the pages in which routers hand them out.
 
+The live feed (request_feed.py) records only while a client polls it. These records are always kept, so that an operator
+can look into a problem afterwards. Their memory is bounded by *weight*: an ordinary record weighs 1, a large one more.
+
 Each router answers only for itself. A client reads `ROUTERS_PATH` to learn who there is, and then asks until each has
 answered. Routers may share an address, so a query names those that the client has `seen`, and they answer it briefly.
 """
@@ -97,5 +100,5 @@ class KeptRequests:
     def select(self, query: KeptQuery, may_read: Callable[[int], bool] | None = None) -> list[RequestRecord]:
         """Return the matching requests, oldest first. `may_read` is None if the asker may read every table."""
         found = (each for kept in self._by_kind.values() for each in kept if query.selects(each))
-        records = sorted(found, key=lambda each: each.time)[-query.limit :]
+        records = sorted(found, key=lambda each: each.time)[-query.limit :]  # a limit of 0 keeps all
         return [each.restricted(may_read) for each in records] if may_read else records

@@ -16,6 +16,7 @@ request_id: ContextVar[str] = ContextVar("request_id", default="")
 
 AUDIT_LOGGER = "trizone.audit"
 WORD_LENGTH_MAX = 400
+# A line of a traceback that begins with a digit is indented, so that it cannot pass for a log line with its time.
 _LIKE_A_TIME = re.compile(r"(?<=[\r\n])(?=[0-9])")
 
 # A LogRecord's standard attributes. All others came through `extra` and are logged.

@@ -1,7 +1,8 @@
 """A router's latest requests, for `trizone requests`. They are recorded only after a recent poll.
 
 A watcher polls `PATH` followed by the cursors that it holds, joined by dots. Each router finds its own among them, so
-that several routers can be watched through one address.
+that several routers can be watched through one address. A *cursor* is the name of one router's feed and the number of
+requests that it had recorded. Memory is bounded by *weight*: an ordinary record weighs 1, and a large one more.
 """
 
 from __future__ import annotations
@@ -145,6 +146,7 @@ class RequestRecord(msgspec.Struct, frozen=True):
     def restricted(self, may_read: Callable[[int], bool]) -> RequestRecord:
         """Return the record for a watcher who may read only some tables, by id. A message may quote any value."""
         parts = tuple(each if may_read(each.table_id) else each.hidden() for each in self.parts)
+        # Without parts the tables are unknown, so the message is hidden too.
         is_readable = parts and not any(each.is_hidden for each in parts)
         return self if is_readable else replace(self, parts=parts, message="")
 
@@ -183,7 +185,7 @@ def units_text(read: float, write: float) -> str:
 
 
 class FeedPosition(msgspec.Struct, frozen=True):
-    """Of a page. `skipped` requests were overwritten; after a `gap` an unknown number was never recorded."""
+    """Where a page ends. `skipped` requests were overwritten; after a `gap` an unknown number was never recorded."""
 
     feed: str
     next: int
@@ -255,11 +257,11 @@ class RecordRing(Generic[_Record]):
         self._clock = clock
         self._until = 0.0
         self._count = 0
-        self._resumed_at = 0
+        self._resumed_at = 0  # `_count` when recording last stopped; an earlier cursor has a gap
         self._records = BoundedRecords[_Record](weight_max)
 
     def add(self, record: _Record, weight: int = 1) -> None:
-        """Record a request. Call it only while `watched`."""
+        """Record a request. Call it only while `watched`. If the last poll is too old, stop and drop all records."""
         self._count += 1
         self._records.add(record, weight)
         if self._clock.boottime() > self._until:
@@ -268,7 +270,11 @@ class RecordRing(Generic[_Record]):
             self._records.clear()
 
     def _since(self, cursors: bytes) -> tuple[tuple[str, int, int, bool], list[_Record]]:
-        """A `FeedPosition`'s members, and the records after this ring's cursor; none for a watcher without one."""
+        """Serve a poll, which turns recording on for `WATCH_SECONDS`.
+
+        Return a `FeedPosition`'s members (feed, next, skipped, gap), and the records after this ring's cursor. A
+        watcher without one gets none.
+        """
         self.watched, self._until = True, self._clock.boottime() + WATCH_SECONDS
         found = self._cursor.search(cursors)
         after = min(int(found[1]), self._count) if found else self._count
@@ -277,7 +283,7 @@ class RecordRing(Generic[_Record]):
 
 
 class RequestFeed(RecordRing[RequestRecord]):
-    """For `trizone requests` and the console."""
+    """A router's ring of answered requests, for `trizone requests` and the console."""
 
     def __init__(self, name: str, clock: Clock, *, captures_values: bool = False) -> None:
         super().__init__(name, clock)

@@ -1,4 +1,7 @@
-"""Logs slow or failed requests, a few a second at most. It may be every request, and the log must not add to that."""
+"""Logs slow or failed requests, a few a second at most.
+
+Under overload every request may be slow, and logging them all would add to the load.
+"""
 
 from __future__ import annotations
 
@@ -36,7 +39,10 @@ class LineLimit:
 
 
 class SlowLog:
-    """A line that follows omitted ones tells their number. With a `failure`, it logs that and the current exception."""
+    """A rate-limited log of one message. A line that follows omitted ones tells their number.
+
+    The message is `warning`, or if `failure` is given, that text as an error with the current exception.
+    """
 
     def __init__(self, log: logging.Logger, failure: str = "", *, warning: str = "a request was slow") -> None:
         self.limit = LineLimit()

@@ -1,7 +1,8 @@
-"""The request feed's second view: what each request read and wrote, for `trizone design advise`.
+"""Records in a router what each request read and wrote, for `trizone design advise`.
 
-It is polled like the first, and records only while it has a watcher of its own. A router that lacks it answers with a
-page of the first view.
+It works like the feed of request_feed.py. A client polls `PATH` with cursors that say what it has seen, and the router
+records into a bounded ring only while this feed is `watched`, that is, shortly after a poll. An older router that lacks
+this feed answers with a page of the other one. Units are DynamoDB's capacity units.
 """
 
 from __future__ import annotations
@@ -19,7 +20,7 @@ from trizone.dynamo.values import Item
 
 PATH: Final = request_feed.PATH + "usage."
 WEIGHT_MAX: Final = 40_000
-"""Of the ring. A request weighs 1, and so does each of its tables and keys. Each takes about a kilobyte."""
+"""The ring's capacity. A request weighs 1, and so does each of its tables and keys. Each takes about a kilobyte."""
 AccessKind: TypeAlias = Literal["get", "query", "scan", "write"]
 
 
@@ -29,7 +30,7 @@ class KeyAccess(msgspec.Struct, omit_defaults=True):
     index: str
     hash: bytes
     key: Item
-    """With long values shortened."""
+    """The key attributes, with long values shortened."""
     units: float
     added: int = 0
     """The bytes of a new item."""
@@ -60,10 +61,11 @@ class TableAccess(msgspec.Struct, omit_defaults=True):
     returned: int = 0
     units: dict[str, float] = {}
     appends: list[str] = []
+    """The attributes to which an update appends."""
     created: int = 0
     removed: int = 0
     grown: int = 0
-    """In bytes."""
+    """The net growth of the items in bytes. `read`, `returned`, `created` and `removed` count items."""
     keys: list[KeyAccess] = []
 
 
@@ -83,13 +85,13 @@ class UsagePage(FeedPosition, frozen=True):
 
 
 class UsageFeed(RecordRing[tuple[UsageRecord, Sequence[Table]]]):
-    """For `trizone design advise`."""
+    """A router's latest usage records, each with the definitions of its tables."""
 
     def __init__(self, name: str, clock: Clock) -> None:
         super().__init__(name, clock, WEIGHT_MAX)
 
     def record(self, record: UsageRecord, tables: Sequence[Table]) -> None:
-        """Call it only while `watched`."""
+        """Record a request. Call it only while `watched`."""
         self.add((record, tables), 1 + sum(1 + len(each.keys) for each in record.accesses))
 
     def poll(self, cursors: bytes) -> UsagePage:
@@ -101,7 +103,7 @@ class UsageFeed(RecordRing[tuple[UsageRecord, Sequence[Table]]]):
 
 
 def _schema(table: Table) -> Table:
-    """Without policies, tags and keys."""
+    """Return the part of the definition that a watcher gets: no policies, tags or encryption keys."""
     return Table(
         *(table.id, table.name, 0, table.attribute_types, table.keys, table.created),
         billing=table.billing,

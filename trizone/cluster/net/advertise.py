@@ -9,7 +9,10 @@ EVERYWHERE = ("0.0.0.0", "[::]")
 
 
 def advertised(listening: str, wanted: str = "") -> str:
-    """The address to advertise instead of `listening`: `wanted`, or the host name for 0.0.0.0; otherwise empty."""
+    """Return the address that peers must use instead of `listening`, or "" if that itself will do.
+
+    The configured address `wanted` comes first. Without one, the machine's name replaces a wildcard host.
+    """
     host, _, port = listening.rpartition(":")
     if wanted or host not in EVERYWHERE:
         return wanted
@@ -17,6 +20,9 @@ def advertised(listening: str, wanted: str = "") -> str:
 
 
 def beside(address: str, listening: str) -> str:
-    """The advertised address of a second port, `listening`, of the process that advertises `address`."""
+    """Return where peers reach a process's second listener, such as that for metrics.
+
+    A wildcard host in `listening` is replaced by that of `address`, the process's advertised address, if it has one.
+    """
     host, _, port = listening.rpartition(":")
     return f"{address.rpartition(':')[0]}:{port}" if address and host in EVERYWHERE else listening

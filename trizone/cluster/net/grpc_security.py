@@ -1,4 +1,10 @@
-"""Enforces `cluster.security.access` in gRPC: connection credentials, and an authorization check on every call."""
+"""Enforces `cluster.security.access` in gRPC: connection credentials, and an authorization check on every call.
+
+There are two optional mechanisms. The *join token* is the cluster's shared secret, and each call carries a *proof* of
+it, a keyed digest of the method's name. Calls between regions use `regions_token` instead, if that is set. With mutual
+TLS, a certificate names the process's *role*, such as router, which decides what it may call. grpc_transport.py uses
+`CallerCredentials` for outgoing calls and `Gate` for incoming ones.
+"""
 
 from __future__ import annotations
 
@@ -65,7 +71,7 @@ def security_of(settings: Settings, role: str, wall: Callable[[], float]) -> Sec
 
 def server_credentials(credentials: TlsCredentials) -> grpc.ServerCredentials:
     """Credentials that check the files for changes at each handshake and require a client certificate."""
-    shown = [0]
+    shown = [0]  # the `serial` of the files that gRPC has; it rises with each reload
 
     def configuration() -> grpc.ServerCertificateConfiguration | None:
         material = credentials.refresh()
@@ -126,7 +132,10 @@ class CallerCredentials:
 
 
 def _connection_problem(details: str) -> str:
-    """gRPC calls the TCP connect a handshake too, so that word alone says nothing about TLS."""
+    """Explain gRPC's error text for the operator, or return "" if it is not about a handshake.
+
+    gRPC calls the TCP connect a handshake too, so that word alone says nothing about TLS.
+    """
     if "verification check failed" in details or "is not in peer certificate" in details:
         return "its certificate is for another role or cluster"
     if "tls handshake failed" in details or "ssl handshake failed" in details:

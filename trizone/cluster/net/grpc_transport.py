@@ -2,6 +2,10 @@
 
 Each stream message has a fixed CPU cost, so callers batch. No wait outlives the peer: a refused connection and a killed
 process fail immediately, and keepalive detects an unresponsive machine.
+
+A stream within one machine uses a cheaper Unix socket (local_streams.py). The caller first asks over gRPC for a
+*ticket*, a one-time secret that it presents on that socket. The `Gate` authorizes every incoming call, by the cluster's
+shared token and by the role in the caller's certificate.
 """
 
 from __future__ import annotations
@@ -94,7 +98,11 @@ def _cancelled_by_caller() -> bool:
 
 
 async def _within(seconds: float, call: Awaitable[bytes | None]) -> bytes | None:
-    """Return a call's reply, or cancel it and raise TimeoutError. gRPC's own deadlines depend on `time.time`."""
+    """Return a call's reply, or cancel it and raise TimeoutError.
+
+    gRPC's own deadlines depend on `time.time`, which may jump. The timeout fires `DELIVERY_SECONDS` late, so that a
+    reply which has already arrived still counts.
+    """
     loop = asyncio.get_running_loop()
     async with asyncio.timeout(None) as limit:
         timer = loop.call_later(seconds, lambda: limit.reschedule(loop.time() + DELIVERY_SECONDS))
@@ -233,10 +241,10 @@ class _Service(grpc.GenericRpcHandler):  # type: ignore[type-arg]
             if not self._gate.lets_in(method, context):
                 await self._gate.refuse(method, context, known=True)
             if method.startswith("Admin/"):
-                calling_operator.set(operator_of(context))
+                calling_operator.set(operator_of(context))  # for auto-admin's audit log
             task = self.running.start(guarded(method, handler, message))
-            answer = await asyncio.shield(task)
-            if answer is None:
+            answer = await asyncio.shield(task)  # a caller that disconnects must not interrupt the handler
+            if answer is None:  # the handler has raised, which `guarded` turns into None
                 await context.abort(grpc.StatusCode.INTERNAL, "the handler failed")
             return answer  # type: ignore[no-any-return]
 

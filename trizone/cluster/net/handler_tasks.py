@@ -48,7 +48,7 @@ async def guarded(method: str, handler: Callable[[Any], Awaitable[Any]], argumen
     """Return the handler's answer, or None after logging why it failed."""
     try:
         return await handler(argument)
-    except CutOffError:
+    except CutOffError:  # an injected fault has stopped the call, which is no bug to log
         return None
     except Exception:
         _log.exception("the handler of %s failed", method)

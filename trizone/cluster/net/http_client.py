@@ -104,7 +104,7 @@ class HttpClient:
 
 
 class _Response:
-    """The parser's callbacks."""
+    """Reads one response. httptools calls the `on_` methods while it parses."""
 
     def __init__(self) -> None:
         self._parser = httptools.HttpResponseParser(self)
@@ -126,7 +126,7 @@ class _Response:
             if not (data := await reader.read(READ_BYTES)):
                 if self._status < 200 or self._headers.keys() & {"content-length", "transfer-encoding"}:
                     raise ConnectionError("it closed the connection")
-                break
+                break  # a body without a declared length ends with the connection
             if (size := size + len(data)) > bytes_max:
                 raise HttpError(f"The answer has more than {bytes_max >> 20} MB", past_limit=True)
             self._parser.feed_data(data)
@@ -141,5 +141,5 @@ class _Response:
         self._body.append(body)
 
     def on_message_complete(self) -> None:
-        self._is_complete = self._status >= 200
+        self._is_complete = self._status >= 200  # the real response follows one with a status of 1xx
         self._keeps_alive = self._is_complete and self._parser.should_keep_alive()

@@ -18,7 +18,9 @@ BACKLOG = 4_096
 ACCEPTS_PER_TURN = 128
 """Bounds how long the TLS handshakes of one batch delay the requests of other clients."""
 SEGMENT_BYTES_MAX = 8_960
-"""That of jumbo frames. Linux sizes a send buffer by the segment, so with loopback's 64 KB each client could leave
+"""The largest TCP segment, which is that of jumbo frames.
+
+Linux sizes a send buffer by the segment, so with loopback's 64 KB each client could leave
 megabytes in the kernel, and a thousand waiting ones would exhaust TCP's memory.
 """
 PAUSE_SECONDS = 0.25
@@ -128,8 +130,8 @@ class Listener:
             self._open(connection)
 
     def _back_off(self, error: OSError) -> None:
-        """The socket stays readable, so watching it would spin the loop."""
-        if self._pause is None:
+        """Stop accepting for `PAUSE_SECONDS`. The socket stays readable, so watching it would spin the loop."""
+        if self._pause is None:  # log only once until an accept succeeds again
             _log.error("cannot accept connections: %s", error.strerror)
         self._loop.remove_reader(self._socket.fileno())
         self._pause = self._loop.call_later(PAUSE_SECONDS, self._watch)

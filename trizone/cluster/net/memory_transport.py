@@ -146,7 +146,7 @@ class MemoryServer:
         try:
             answer: bytes | None = await asyncio.shield(task)
         except asyncio.CancelledError:
-            if not task.cancelled():
+            if not task.cancelled():  # the caller was cancelled, and not the handler by its server's end
                 raise
             answer = None
         if answer is None:

@@ -1,5 +1,8 @@
 """A stream to the one among several processes that currently owns something.
 
+For example, a region may have several replicators, of which only one at a time serves its strongly consistent tables.
+A caller runs an `OwnerStream` to find that one, and the owner runs `BatchedStream.serve` on each stream it accepts.
+
 The owner greets a new stream and then sends a sign of life at intervals, each an empty message. Any other process
 closes the stream. Both ends batch what they send by concatenation, so it must be protobuf messages of repeated fields.
 """
@@ -40,7 +43,7 @@ class BatchedStream:
 
     @property
     def is_congested(self) -> bool:
-        """Whether what can wait should."""
+        """Whether so much is unsent that the user should postpone messages that are not urgent."""
         return self._size > 2 * BATCH_BYTES
 
     def send(self, message: bytes) -> None:
@@ -131,7 +134,7 @@ class OwnerStream:
 
     async def _follow(self, stream: BatchedStream) -> None:
         def receive(message: bytes) -> None:
-            if self.owner is None:
+            if self.owner is None:  # the first message shows that this process is the owner
                 self.owner = stream
                 self._backoff.reset()
                 self._changed()

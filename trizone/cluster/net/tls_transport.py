@@ -1,7 +1,8 @@
 """Gives a TLS transport the back-pressure of a plain one.
 
 The event loop's TLS transports hand all that was written to their socket's buffer as soon as that has any room, and
-then report nothing as unsent. A client that reads slowly would hold memory that no bound sees.
+then report nothing as unsent. A client that reads slowly would hold memory that the server's limits do not count. So
+this wrapper queues the data itself, passes it on in small parts, and includes its queue in `get_write_buffer_size`.
 """
 
 from __future__ import annotations
@@ -54,7 +55,7 @@ class PacedTlsTransport(asyncio.Transport):
             self._transport.write(data)
 
     def writelines(self, parts: Iterable[bytes | bytearray | memoryview]) -> None:
-        """Send each of them."""
+        """Queue the parts, and pass on as much as the transport takes."""
         for part in parts:
             self._parts.append(memoryview(part))
             self._size += len(part)

@@ -39,6 +39,7 @@ _PERMANENT = {errno.EACCES, errno.EPERM, errno.EROFS, errno.ENAMETOOLONG, errno.
 class FolderStore:
     """An `ObjectStore` and `DiskStore` of the files under `root`. With `create`, a missing root counts as empty.
 
+    `create` is set for folders that Trizone fills itself, such as the archive, and not for users' buckets.
     `reserve` returns the bytes that a write of a key must leave free.
     """
 
@@ -74,7 +75,7 @@ class FolderStore:
         return await self._run(partial(self._link, checked_key(source), checked_key(key)))
 
     async def has_ample_room(self, key: str, size: int) -> bool:
-        """Some network file systems report no size at all."""
+        """Return whether `size` more bytes leave ample room. Some network file systems report no size, and pass."""
         usage = await self._run(partial(shutil.disk_usage, self._root))
         ample = max(AMPLE_RESERVES * self._reserve(key), AMPLE_SHARE * usage.total)
         return not usage.total or usage.free - size >= ample
@@ -97,6 +98,7 @@ class FolderStore:
     def _put(self, key: str, data: bytes) -> str:
         path = self._path(key)
         new_folders = [folder for folder in path.parents if not folder.exists()]
+        # Free space is measured at the nearest folder that exists.
         if (reserve := self._reserve(key)) and _free_bytes(path.parents[len(new_folders)]) - len(data) < reserve:
             raise StoreFullError(f"The disk of {self._root} has no free space beyond archive_reserve_bytes")
         path.parent.mkdir(parents=True, exist_ok=True)
@@ -159,7 +161,7 @@ class FolderStore:
         if key.encode(errors="replace").decode() != key:
             raise AccessDeniedError(f"The file name {key!a} is not UTF-8")
         if entry.is_symlink():
-            self._path(key)
+            self._path(key)  # raises if the link leads out of the root
 
     def _delete(self, key: str) -> None:
         path = self._path(key)
@@ -170,10 +172,11 @@ class FolderStore:
 
 
 def _free_bytes(folder: Path) -> int:
-    """Some network file systems report no size at all."""
+    """Return the free space, which counts as unlimited on network file systems that report no size."""
     usage = shutil.disk_usage(folder)
     return usage.free if usage.total else sys.maxsize
 
 
 def _etag(status: os.stat_result) -> str:
+    """Return an ETag without reading the file. It has the form of a multipart upload's, which is no content MD5."""
     return f"{status.st_mtime_ns:016x}{status.st_size:016x}-1"

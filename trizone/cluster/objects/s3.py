@@ -1,4 +1,8 @@
-"""A bucket of an S3-compatible server as an object store."""
+"""A bucket of an S3-compatible server as an object store.
+
+It wraps the library obstore, and translates its errors. *Ambient* credentials come from the environment or from a
+metadata service instead of Trizone's settings. A key's *segments* are its parts between slashes.
+"""
 
 from __future__ import annotations
 
@@ -81,9 +85,10 @@ class S3ObjectStore:
         return self._opened
 
     async def put(self, key: str, data: bytes) -> str:
-        """One PutObject: an interrupted multipart upload would leave its parts behind.
+        """Store the object by one PutObject: an interrupted multipart upload would leave its parts behind.
 
-        Some servers refuse checksums, and a bucket with Object Lock demands them. So they begin at such a refusal.
+        Some servers refuse checksums, and a bucket with Object Lock demands them. So they are sent only once the server
+        has asked for one.
         """
         had_checksum = self._sends_checksums
         with _translated():
@@ -121,6 +126,7 @@ class S3ObjectStore:
                         listed.add(each.key)
                         yield each
             except _OddKeyError:
+                # Give up if no way is left. The last one signs its own requests, so it needs to know the credentials.
                 if way == self._by_full_prefix or (way == self._by_subfolder and _known_key(self._settings) is None):
                     raise
             else:
@@ -164,6 +170,7 @@ class S3ObjectStore:
 
 
 class _OddKeyError(ObjectStoreError):
+    # A listing has met a key that is not valid here, such as one with an empty segment.
     pass
 
 
@@ -174,7 +181,11 @@ def _matching(page: Iterable[ObjectMeta], prefix: str) -> Iterator[ObjectInfo]:
 
 
 def _credentials(settings: Settings) -> dict[str, Any]:
-    """Without a credential provider, obstore searches the environment and then asks the instance metadata service."""
+    """Return obstore's options for credentials.
+
+    Without a provider, obstore searches the environment and then asks the instance metadata service. So even unsigned
+    requests get one.
+    """
     if settings.s3_ambient_credentials:
         return {}
     key = {"access_key_id": settings.s3_access_key_id, "secret_access_key": settings.s3_secret_access_key}
@@ -193,7 +204,10 @@ def _known_key(settings: Settings) -> SigningKey | None:
 
 
 def _ambient_problem() -> str:
-    """Why obstore must not fall back to the instance's role. It knows neither of these two variables."""
+    """Return why obstore must not fall back to the instance's role, or "" if there is no problem.
+
+    obstore itself ignores AWS_EC2_METADATA_DISABLED and AWS_PROFILE.
+    """
     if any(all(map(os.environ.get, names)) for names in _AMBIENT_SOURCES):
         return ""
     if os.environ.get("AWS_EC2_METADATA_DISABLED", "").lower() == "true":
@@ -212,7 +226,7 @@ def _translated() -> Iterator[None]:
 
 
 def _error_of(error: Exception) -> ObjectStoreError:
-    """A failed listing has no error type of its own, so its text decides."""
+    """Translate an error of obstore. A failed listing has no error type of its own, so its text decides."""
     text = " ".join(str(error).partition("Debug source")[0].split())
     if "<Code>NoSuchBucket<" in text:
         return NoSuchBucketError("The specified bucket does not exist (Service: Amazon S3; Status Code: 404)")

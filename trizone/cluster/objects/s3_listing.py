@@ -1,4 +1,8 @@
-"""ListObjectsV2 with a prefix that ends inside a segment, which obstore cannot send."""
+"""ListObjectsV2 with a prefix that ends inside a segment, which obstore cannot send.
+
+The library obstore lists only whole folders, such as `data/` for the prefix `data/2024-`, and fails on any malformed
+key in them. s3.py falls back on this hand-made request after two such listings have failed.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,8 @@
-"""Opens the archive and the buckets that the settings name."""
+"""Opens the archive and the buckets that the settings name.
+
+The *archive* is the cluster's own store for backups, at a file:// or s3:// URL. *Buckets* are the users' stores for
+exports and imports. They are at `s3_endpoint`, or without one they are folders inside a file:// archive.
+"""
 
 from __future__ import annotations
 
@@ -47,6 +51,7 @@ class ConfiguredStorage:
     def __init__(self, settings: Settings) -> None:
         self._settings = settings
         self._folder = archive_folder(settings.archive)
+        # The bucket is empty for file:///path, and if there is no archive.
         self._bucket, _, self._prefix = settings.archive.partition("://")[2].partition("/")
         named = settings.region_archives if isinstance(settings, RouterSettings) else ()
         self._region_urls = {region: url for region, _, url in (each.partition("=") for each in named)}
@@ -82,7 +87,11 @@ class ConfiguredStorage:
         return FolderStore(self._folder / BUCKETS / name, reserve=lambda _: self._settings.archive_reserve_bytes)
 
     def _archive_reserve(self, key: str) -> int:
-        """Items, changes and error logs must leave the reserve. Pruning takes a new manifest, so manifests need not."""
+        """Return the free bytes that a write of this key must leave on the archive's disk.
+
+        Only items, changes and error logs must leave the reserve. Manifests, which list a table's objects, may use it,
+        because deleting old objects takes a new manifest.
+        """
         return self._settings.archive_reserve_bytes if "/data/" in key or key.startswith(f"{IMPORTS}/") else 0
 
     def _s3(self, bucket: str, prefix: str = "", kms_key: str | None = None) -> ObjectStore:

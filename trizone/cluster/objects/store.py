@@ -77,7 +77,7 @@ class DiskStore(Protocol):
         ...
 
     async def has_ample_room(self, key: str, size: int) -> bool:
-        """Whether an object that can wait would leave far more than the reserve."""
+        """Return whether `size` more bytes would leave far more than the reserved space. Optional writes ask first."""
         ...
 
 

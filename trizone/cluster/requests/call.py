@@ -1,4 +1,9 @@
-"""A request to a partition, as submitted to the executor."""
+"""A request to a partition, as submitted to the executor.
+
+The executor (executor.py) sends each `Call` to a storage node and retries it. The functions here classify calls for it,
+by the table of operations in kinds.py. An *internal* table holds the cluster's own state, such as the outcomes of
+transactions. A partition that has split is *sealed*: its children own its keys, and it keeps only its past changes.
+"""
 
 from __future__ import annotations
 
@@ -49,15 +54,19 @@ def may_be_dropped(call: Call) -> bool:
 
 
 def ends_transaction(call: Call) -> bool:
-    """Whether the call commits, aborts or settles a transaction. Shedding it would leave items locked."""
+    """Whether the call commits, aborts or settles a transaction. Shedding it would leave items locked.
+
+    Every call to an internal table counts as one.
+    """
     return BY_TYPE[type(call.operation)].ends_transaction or bool(call.table.internal)
 
 
 def reads_changes(operation: NodeOperation) -> bool:
     """Whether the operation needs only a partition's changes, so that a sealed partition serves it."""
     if isinstance(operation, storage_pb2.ReadStream | storage_pb2.ReadChanges):
-        return not operation.expect_active
+        return not operation.expect_active  # that flag asks for a refusal, from which the caller learns of a split
     if isinstance(operation, storage_pb2.Statistics):
+        # It asks for the checkpoint of a reader of changes, or for changes to archive.
         return bool(operation.reader) or operation.archive.changes
     return isinstance(operation, storage_pb2.ReadRegion)
 
@@ -71,7 +80,8 @@ class Call(msgspec.Struct):
     `any_replica`: an eventually consistent read, which any replica may answer. `operation_id` is 0 for reads.
     `request_id` is the HTTP request's, for logs. `brief`: the reply may lack index units, item collection sizes and
     `charged_size`. `tag` is not 0 for an SDK's first attempt, and tells it from others with the same operation id.
-    `for_request` names the HTTP request whose trail gets a call without a `request_id`. It is not sent.
+    Nodes recognize a repeated write by its operation id. For a call without a `request_id`, `for_request` names the
+    HTTP request whose diagnostics (trails.py) include it, and is not sent. `prefer_leader` sets `leader_until`.
     """
 
     table: Table
@@ -121,7 +131,7 @@ class DiskFullError(ApiError):
 
 
 class TableLockedError(ApiError):
-    """The table's key is refused. Clients get a ValidationException, but the condition passes."""
+    """The table's encryption key is refused. Clients get a ValidationException, although this may be temporary."""
 
     def __init__(self, message: str) -> None:
         super().__init__("ValidationException", message)

@@ -1,4 +1,8 @@
-"""When calls end early: their client's request has already waited, or the client has gone. Pure."""
+"""When calls end early: their client's request has already waited, or the client has gone. Pure.
+
+A client's HTTP request leads to *calls* to storage nodes. The router notes here which requests must end early, and the
+executor asks for each call's deadline. Calls that commit or abort a transaction are exempt, or items would stay locked.
+"""
 
 from __future__ import annotations
 
@@ -30,11 +34,16 @@ class ClientDeadlines(dict[str, tuple[float, bool]]):
         known = self.get(call.request_id)
         if known is None or ends_transaction(call):
             return deadline
+        # `known` is (deadline, client has gone). A deadline of -inf ends the call at once.
         return -inf if known[1] and may_be_dropped(call) else min(deadline, known[0])
 
 
 def out_of_time(request: PendingRequest) -> ApiError:
-    """The error of a call whose deadline has passed. Without a retry, its node lived all the time."""
+    """Return the error for a call whose deadline has passed.
+
+    `hops` and `pauses` count its immediate and its delayed retries. Without any, its node was alive all the time and
+    merely too slow, so the error reports overload.
+    """
     may_have_written = not is_client_read(request.call)
     if not request.hops and not request.pauses:
         return overloaded(may_have_written=may_have_written)

@@ -2,6 +2,9 @@
 
 That node then *relays* the whole stream of requests (storagenode/serving/relay.py). No leader moves, so it also works
 when each caller has lost another link. The search runs in the background: a request never waits for a dead node twice.
+
+The executor opens its streams through `open`, and calls `broken` when one fails. Nodes can relay only once the whole
+cluster supports `Feature.IMPAIRED_NODES`.
 """
 
 from __future__ import annotations
@@ -66,6 +69,7 @@ class Detours:
         while (place := self._topology().node(node)) is not None and not await self._answers(place, None):
             if node not in self._relays:
                 await self._search(place)
+            # Sleep after a failed search too: while the node is in `_searching`, `broken` starts no other.
             has_relay = node in self._relays
             await asyncio.sleep(RECHECK_INTERVAL_S)
             if not has_relay:
@@ -100,6 +104,7 @@ class Detours:
         return list(by_zone.values())
 
     async def _answers(self, target: NodePlace, relay: NodePlace | None) -> bool:
+        """Return whether a stream to the target opens in time, through `relay` or directly if that is None."""
         with suppress(TransportError, OSError):  # a TimeoutError is an OSError
             async with asyncio.timeout(PROBE_TIMEOUT_S):
                 stream = await self._open(target, relay)

@@ -6,6 +6,11 @@ or a *refusal*, a node's reply that it cannot serve the request, and this module
 
 A single timer resends requests after their backoff, disconnects silent nodes and enforces deadlines. A node that owes
 replies shows that it lives, so a slow one is waited for, and only a silent one is given up.
+
+A `PendingRequest` is a call in flight. Its callback `done` is None once it has finished, and `hops` and `pauses` count
+its immediate and its delayed retries. A call with `any_replica` is an eventually consistent read. If no replica is
+current, it goes to the least stale one, the *last resort*. Other calls carry the leader's *epoch*, which is Raft's
+term. `trails` records slow and failed attempts for diagnosis, and `detours` reaches a node through another one.
 """
 
 from __future__ import annotations
@@ -170,7 +175,7 @@ class Executor:
         self._outstanding += 1
         if self._timer is None:
             self._start_timer()
-        if self.clients:
+        if self.clients:  # some requests have a shorter deadline, or their clients have gone
             request.deadline = self.clients.of(call, request.deadline)
             if request.deadline <= now:
                 self._fail(request, out_of_time(request))
@@ -240,6 +245,7 @@ class Executor:
                 node, may_be_stale = self._routes.with_last_resort(partition, node, request, now)
                 request.call = with_staleness(request.call, may_be_stale=may_be_stale)
             node = node or self._routes.any_node(partition, self._lanes, now)
+            # Avoid replicas that are being removed, because they may get no more writes.
             if (partition.leaving or partition.dropping) and not request.pauses:  # after a backoff, any copy will do
                 node = self._routes.staying_node(partition, node, request.node, now)
         else:
@@ -305,7 +311,7 @@ class Executor:
     def _replied(self, lane: Lane, batch: storage_pb2.ReplyBatch) -> None:
         """Match a batch of replies to the lane's requests, and finish each request or handle its refusal."""
         self._routes.heard(lane.node)
-        if batch.has_clients:
+        if batch.has_clients:  # background jobs of this process slow down while nodes serve clients
             self.nodes_have_clients.note()
         pop = lane.unanswered.pop
         answered: list[tuple[PendingRequest | None, storage_pb2.Reply]] = []
@@ -437,7 +443,7 @@ class Executor:
         now = self._clock.boottime()
         stalled_s, self._swept_at = max(0.0, now - self._swept_at - COUNTED_SECONDS_MAX), now
         for lane in list(self._lanes.values()):
-            lane.heard_at = min(now, lane.heard_at + stalled_s)
+            lane.heard_at = min(now, lane.heard_at + stalled_s)  # a stall of this process is not the node's silence
             lane.release_overdue_writes(now)
             since = lane.silent_since()
             if since is not None and now - since >= self._silence:

@@ -27,7 +27,7 @@ async def fan_out(
             return [await ask(partition)]
         except PartitionSplitError:
             if any(each.id == partition.id for each in view.topology.partitions_of(table)):
-                raise
+                raise  # the view does not show the children, so asking again would never end
             common = KeyRange(max(keys.low, partition.low), min(keys.high, partition.high))
             return await fan_out(view, table, ask, common)
 

@@ -5,6 +5,9 @@ Prepares and commits are the two phases of transactions over several partitions.
 
 A group is sent, evaluated, logged and applied as a unit. Each call keeps its own ids, so a node can also answer the
 calls in parts, and a retry may join any other group.
+
+A write's `operation_id` and `tag` let the node recognize a retry; 0 means none. A call is `brief` if its caller needs
+no capacity units of indexes in the reply. A `PlainPut` is a put without a condition or return values.
 """
 
 from __future__ import annotations

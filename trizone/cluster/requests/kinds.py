@@ -84,6 +84,7 @@ def _row_keys(operation: pb.IndexWrite | pb.RegionalWrite) -> Sequence[bytes]:
 
 
 def _outer_keys(block: pb.Block) -> Sequence[bytes]:
+    """Return the first and last key of a bulk load's block. One without rows only fences off earlier senders."""
     return (block.first_key, block.last_key) if block.first_key else ()
 
 

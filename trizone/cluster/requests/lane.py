@@ -4,6 +4,8 @@ The executor keeps one lane for each node. A request is first `waiting`, and `un
 submitted in one iteration of the event loop, or during a send, share the next batch. While earlier writes are in
 flight, a new write starts as `held`, so that writes travel in fewer and fuller messages. `SendPolicy` says when waiting
 or held requests must leave early.
+
+A request whose callback `done` is None has already ended, such as by its deadline, and is dropped wherever it is found.
 """
 
 from __future__ import annotations

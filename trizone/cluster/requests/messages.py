@@ -1,4 +1,9 @@
-"""Builds a lane's messages from single requests and groups."""
+"""Builds a lane's messages from single requests and groups.
+
+A *lane* (lane.py) is the stream to one storage node, and each of its messages is a batch of requests. A *group*
+(groups.py) combines several writes to one partition into one request, but each keeps an id for its reply. call.py
+explains the fields that are copied from a `Call`.
+"""
 
 from __future__ import annotations
 
@@ -24,7 +29,7 @@ class Message(NamedTuple):
 
 
 def may_be_held(call: Call) -> bool:
-    """Whether the call is held while writes are in flight."""
+    """Return whether the lane may delay the call while earlier writes are in flight, to send several together."""
     return BY_TYPE[type(call.operation)].may_be_held(call.operation)
 
 
@@ -54,10 +59,10 @@ def message_of(
         if call.brief:
             sent.brief = True
         operation: NodeOperation | storage_pb2.Transact | storage_pb2.Batch = call.operation
-        if type(operation) is PlainPut:
+        if type(operation) is PlainPut:  # a cheap stand-in, which is no protobuf message yet
             operation = operation.message()
         elif type(operation) is storage_pb2.Writes and not enabled(Feature.MULTI_WRITES):
-            operation = older_message(operation)
+            operation = older_message(operation)  # during an upgrade, some nodes cannot read `Writes`
         getattr(sent, BY_TYPE[type(operation)].field).CopyFrom(operation)
     id_ = first_id + len(alone)
     for group in groups:

@@ -1,4 +1,8 @@
-"""The three messages that routers send in place of `Writes` below `Feature.MULTI_WRITES`."""
+"""Keeps several writes to one partition working between old and new processes during a rolling upgrade.
+
+Such writes now travel as one `Writes` message. Until all processes support `Feature.MULTI_WRITES`, a new router sends
+`Transact` or `Batch` instead (`older_message`), and a new node may get an old router's `WriteGroup` (`requests_of`).
+"""
 
 from __future__ import annotations
 
@@ -19,6 +23,7 @@ def requests_of(group: storage_pb2.WriteGroup) -> list[storage_pb2.Request]:
         for key, item, size in zip(group.keys, group.items, group.sizes, strict=True)
     ]
     singles += [storage_pb2.Request(update=update) for update in group.updates]
+    # The group's ids are in the same order: the puts first, and then the updates.
     for index, single in enumerate(singles):
         single.id, single.request_id = group.first_id + index, group.request_ids[index]
         single.operation_id = group.operation_ids[index]

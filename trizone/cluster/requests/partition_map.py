@@ -1,7 +1,8 @@
 """The partition map that requests are planned and routed by: the catalog, plus the splits that it does not show yet.
 
 A split takes effect in the parent's log, and auto-admin records it later. A sealed parent names its children when it
-refuses a request, so requests reach them even while auto-admin is down.
+refuses a request, so requests reach them even while auto-admin is down. *Sealed* is the state of a partition that has
+split: it then serves only reads of its past changes. A call's `partition` is an id, or 0 if it is routed by its key.
 """
 
 from __future__ import annotations
@@ -35,7 +36,7 @@ class PartitionMap:
         """Record a committed split."""
         if parent not in self.splits:
             self.splits[parent] = split
-            self._catalog = None
+            self._catalog = None  # makes `over` merge again
 
     def over(self, catalog: Topology) -> Topology:
         """`catalog` with the learned splits."""
@@ -43,7 +44,7 @@ class PartitionMap:
             self._catalog = self._merged = catalog
             for parent, split in list(self.splits.items()):
                 merged = self._merged.with_split(parent, split)
-                if merged is self._merged:
+                if merged is self._merged:  # the parent is no longer active: the catalog has caught up
                     del self.splits[parent]
                 self._merged = merged
         return self._merged

@@ -23,5 +23,5 @@ class PushedCatalog:
         return self._topology()
 
     async def refresh(self) -> None:
-        """Wait briefly for the next change."""
+        """Only pause, so that a change can arrive. The request executor calls this when its view seems outdated."""
         await asyncio.sleep(REFRESH_SECONDS)

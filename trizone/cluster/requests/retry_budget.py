@@ -15,7 +15,7 @@ TOKENS_MAX: Final = 64
 
 
 class RetryBudget:
-    """`postponed` counts the retries that had to wait for tokens."""
+    """The token buckets of one request executor. `postponed` counts the retries that had to wait for tokens."""
 
     def __init__(self) -> None:
         self.buckets: dict[int, tuple[float, float]] = {}
@@ -23,7 +23,7 @@ class RetryBudget:
         self.postponed = 0
 
     def take(self, partition: int, size: int, now: float) -> bool:
-        """Whether a request of `size` bytes may be sent again now."""
+        """Pay for the retry of `size` bytes, or return False if it must wait. A large one may overdraw the bucket."""
         tokens, since = self.buckets.get(partition, (TOKENS_PER_SECOND, now))
         tokens = min(TOKENS_PER_SECOND, tokens + (now - since) * TOKENS_PER_SECOND)
         if tokens < 1:
@@ -33,9 +33,9 @@ class RetryBudget:
         return True
 
     def refill(self, partition: int) -> None:
-        """The partition's leader has served a retry, so the others will succeed too."""
+        """Fill the bucket, because the partition's leader has served a retry and the others will succeed too."""
         self.buckets.pop(partition, None)
 
     def forget_full(self, now: float) -> None:
-        """Free the buckets that have filled up again."""
+        """Free the buckets that were last used two seconds ago or more. Even an overdrawn one is full by then."""
         self.buckets = {partition: each for partition, each in self.buckets.items() if now - each[1] < 2}

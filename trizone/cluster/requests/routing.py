@@ -10,6 +10,11 @@ it with `STALE_EPOCH`.
 Known leaders are hints. They start as the catalog's preferred leaders, and refusals and replies correct them. A retry
 keeps its operation id. It is immediate if there is a new routing hint or another replica to try, at most `HOPS_MAX`
 times in a row; otherwise it backs off from 20 to 100 ms.
+
+A replica that lags may refuse an eventually consistent read as stale. The read then begins a *search*, which asks each
+other replica once. If none is current, the least stale one becomes the partition's *last resort*, whose stale answers
+are accepted for a while. A `log_only` replica votes but has no items. An *impaired* node reports that it is unwell, as
+with a slow disk.
 """
 
 from __future__ import annotations
@@ -190,7 +195,11 @@ class Routes:
         return self._least_busy_node(partition, leader, len(load.unanswered), loads, now)
 
     def with_last_resort(self, partition: Partition, node: int, tries: RetryCounts, now: float) -> tuple[int, bool]:
-        """Return where a read goes that was meant for `node` or any, and whether it accepts a stale answer there."""
+        """Return the node for a read, and whether it accepts a stale answer there. A node of 0 means any.
+
+        The partition's last resort is used, unless the read is searching or is meant for another node. Now and then
+        one read is made to search again.
+        """
         resort = self.last_resorts.get(partition.id)
         if resort is None or tries.search is not None or node not in (0, resort.node):
             return node, False

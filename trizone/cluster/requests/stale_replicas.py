@@ -2,6 +2,9 @@
 
 It asks each other replica once. If none is current, it returns to the one that has applied most, the *last resort*, and
 accepts a stale answer. That choice is remembered, so that few reads wait for nodes that are down.
+
+routing.py makes these decisions, and this module holds their state. A *full* replica has items, unlike a `log_only`
+one. Nodes are given by id, and 0 means unknown.
 """
 
 from __future__ import annotations
@@ -31,7 +34,7 @@ class ReplicaSearch:
 
     @classmethod
     def after(cls, partition: Partition, node: int, leader: int = 0) -> ReplicaSearch:
-        """Begin a search among the full replicas other than the one on `node`, with the leader if that is known."""
+        """Begin a search among the full replicas other than the one on `node`, the leader first if it is known."""
         others = [place.node for place in partition.replicas if place.node != node and not place.log_only]
         return cls(sorted(others, key=lambda other: other != leader), node)
 

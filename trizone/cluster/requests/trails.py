@@ -2,6 +2,9 @@
 
 The executor reports only calls that are slow, retried or failed, so a quick success leaves no trail. The router takes a
 request's trail when it answers.
+
+A *call* goes to one partition, and each sending of it is an *attempt*. The parameter `request` is the executor's record
+of a call. Its `resent_at` is the start of the current retry, and 0 during the first attempt and between two.
 """
 
 from __future__ import annotations
@@ -71,7 +74,7 @@ class CallTrails(OrderedDict[str, CallTrail]):
     """The trails of unanswered requests, by request id, oldest first."""
 
     def attempt_ended(self, request: PendingRequest, node: int, outcome: str, now: float) -> None:
-        """Note the outcome of the call's current attempt."""
+        """Note the outcome of the call's current attempt, and update the counters in `request`."""
         seconds = now - (request.resent_at or request.started_at)
         request.attempts += 1
         request.waiting_s += seconds
@@ -93,7 +96,7 @@ class CallTrails(OrderedDict[str, CallTrail]):
 
     def call_failed(self, request: PendingRequest, now: float) -> None:
         """Note that the executor has given up a call, in an attempt or between two."""
-        if request.resent_at or not request.attempts:
+        if request.resent_at or not request.attempts:  # a retry or the first attempt is under way
             outcome = AttemptOutcome.NO_ANSWER if request.node else AttemptOutcome.NOT_SENT
             self.attempt_ended(request, request.node, outcome, now)
         self._call_ended(request, 0.0, now)

@@ -1,4 +1,8 @@
-"""The forms in which writes travel."""
+"""The forms in which writes travel to storage nodes.
+
+Concurrent writes to one partition are combined into one request, a *group* (groups.py). A put consists of the encoded
+row key, the item as JSON, and its size as DynamoDB counts it.
+"""
 
 from __future__ import annotations
 
@@ -35,7 +39,11 @@ def operation_of(action: storage_pb2.Action) -> ItemWrite:
 
 
 def atomic_writes(actions: Sequence[storage_pb2.Action], transaction: bytes, payload: bytes) -> storage_pb2.Writes:
-    """A transaction within one partition. `transaction` is empty if the client sent no token."""
+    """Return the message for a transaction within one partition.
+
+    `transaction` identifies the client's idempotency token, and is empty if it sent none. `payload` is the hash of the
+    actions as the client sent them.
+    """
     keys = [operation_of(action).key for action in actions]
     writes = storage_pb2.Writes(keys=keys, atomic=True, transaction=transaction, payload=payload)
     for action in actions:

@@ -13,7 +13,7 @@ from trizone.cluster.system.heap import holding_free_blocks, malloc_trim, mallop
 MMAP_BYTES = 2 << 20
 TRIM_BYTES = 16 << 20
 RELEASE_INTERVAL_S = 30.0
-RELEASE_SHARE_MAX = 0.001
+RELEASE_SHARE_MAX = 0.001  # the most of the time that `malloc_trim` may take
 _M_TRIM_THRESHOLD, _M_MMAP_THRESHOLD, _M_ARENA_MAX = -1, -3, -8
 _DEFAULT_MMAP_BYTES = 128 << 10
 
@@ -62,6 +62,7 @@ def separate_mappings() -> Iterator[None]:
     with _lock:
         mallopt(_M_MMAP_THRESHOLD, _DEFAULT_MMAP_BYTES)
         try:
+            # malloc prefers a free block in the heap to a new mapping, so occupy those meanwhile.
             with holding_free_blocks(MMAP_BYTES):
                 yield
         finally:

@@ -14,7 +14,7 @@ _BLOCK: Final = 4096
 PIECES: Final = 8
 """The number of steps in which `Ballast.run` frees the file."""
 ADMIN_BALLAST_BYTES = 8 << 20
-"""Lets a member start, and record DeleteTable, on a full disk."""
+"""Lets a member of auto-admin start, and record DeleteTable, on a full disk."""
 NODE_BALLAST_BYTES_MAX: Final = 16 << 20
 
 
@@ -24,7 +24,10 @@ def node_ballast_bytes(log_segment_bytes: int) -> int:
 
 
 class Ballast:
-    """Calls block and may come from any thread. They raise no OSError but that of the borrower's own write."""
+    """The ballast file in `folder`, which shrinks for an essential write and grows again afterwards.
+
+    Calls block and may come from any thread. They raise no OSError but that of the borrower's own write.
+    """
 
     def __init__(self, disk: Disk, folder: str, size: int) -> None:
         self.size = size
@@ -45,7 +48,11 @@ class Ballast:
             self._grow(self.size)
 
     def run(self, write: Callable[[], object], lacks_space: Callable[[Exception], bool], pieces: int = PIECES) -> None:
-        """Run `write`, and again with one more piece while it lacks space. Another program may take what is freed."""
+        """Run `write`, and while it fails for lack of space, free one more piece of the file and run it again.
+
+        The first try frees nothing, and the last everything. Freeing goes by pieces because another program may take
+        the space.
+        """
         for kept in range(pieces, -1, -1):
             keep = self.size * kept // pieces
             if kept < pieces and 0 < self.held <= keep:

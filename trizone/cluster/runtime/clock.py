@@ -1,4 +1,8 @@
-"""The clock interface. Services read the time only through it."""
+"""The clock interface. Services read the time only through it.
+
+A service does not rely on its machine's wall clock. It compares the clocks of the region's zones and uses their median,
+the *agreed time* (`trizone.cluster.timekeeping`). The simple clocks here compare nothing.
+"""
 
 from __future__ import annotations
 

@@ -25,7 +25,11 @@ def cpu_seconds_of(function: Callable[[], object]) -> float:
 
 
 class CpuUse(NamedTuple):
-    """Fractions of one core. `busy` includes waiting for a core. `spare` needs an idle core to run on."""
+    """A process's use of the CPU, in fractions of one core.
+
+    `busy` is the time in which it ran or waited for a core. `spare` is how much more it could run: the rest of one
+    core, as far as the machine has idle time.
+    """
 
     busy: float = 0.0
     spare: float = 0.0

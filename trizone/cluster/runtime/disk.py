@@ -1,7 +1,7 @@
 """The file system interface of the services, limited to the operations that durability needs.
 
 A write is durable only after `File.sync`. A create, rename or remove is durable only after `sync_directory` on its
-folder. In a crash, the simulated disk loses exactly the unsynced changes. All calls block, so the shell runs the slow
+folder. In a crash, the simulated disk loses exactly the unsynced changes. All calls block, so services run the slow
 ones in threads.
 """
 

@@ -1,4 +1,8 @@
-"""Keeps data that was never synced apart from data that is trusted after a restart of the machine."""
+"""Keeps data that was never synced apart from data that is trusted after a restart of the machine.
+
+With the setting `ephemeral`, a service never syncs, so its data survives a killed process but not a reboot. Its folder
+gets a marker file with the kernel's id of the current boot. A durable folder has no marker.
+"""
 
 from __future__ import annotations
 
@@ -16,7 +20,10 @@ class DurabilityError(Exception):
 
 
 def claim_folder(folder: str, first_file: str, *, ephemeral: bool) -> None:
-    """Mark a new ephemeral folder with this boot. `first_file` shows that a folder was used. Raises DurabilityError."""
+    """Check that the data folder may be used in this mode, and mark a new ephemeral one. Raises DurabilityError.
+
+    `first_file` names the file that the service creates first, so a folder that has it is not new.
+    """
     disk, boot = LocalDisk(), kernel_boot_id().encode()
     marked = read_file(disk, f"{folder}/{FILE_NAME}")
     if marked is None and ephemeral:
@@ -29,5 +36,5 @@ def claim_folder(folder: str, first_file: str, *, ephemeral: bool) -> None:
             raise DurabilityError(f"{folder} cannot be written ({error.strerror}).") from error
     elif marked is not None and not ephemeral:
         raise DurabilityError(f"{folder} is ephemeral and was never synced: start on an empty directory.")
-    elif marked and boot and marked != boot:
+    elif marked and boot and marked != boot:  # an id is empty where a sandbox hides it, and then proves nothing
         raise DurabilityError(f"The machine has restarted, and {folder} is ephemeral: start on an empty directory.")

@@ -1,4 +1,6 @@
-"""The one exception to "no authentication, loopback only": the start command of the container image.
+"""Detects whether the start command of Trizone's container image has started this process, and names its variables.
+
+A server without authentication may listen only on loopback. That start command is the one exception.
 
 Published ports reach a container at an address other than loopback, and `docker run -p` decides who can connect. The
 exception is deliberately not a setting, so that no settings file can carry it to a server.
@@ -23,7 +25,10 @@ CONSOLE_VARIABLE, SEED_VARIABLE, STACK_VARIABLE = "TRIZONE_CONSOLE", "TRIZONE_SE
 DAX_VARIABLE, SINGLE_PROCESS_VARIABLE, ISOLATE_VARIABLE = "TRIZONE_DAX", "TRIZONE_SINGLE_PROCESS", "TRIZONE_ISOLATE"
 """The container's forms of --dax, --single-process and --isolate."""
 PORT_FILE = MEMORY_FOLDER / "trizone-container-port"
-"""Leads `docker exec` to a cluster that is not in ./data. The folder is writable, and empty at each start."""
+"""Holds the cluster's port, so that a command in `docker exec` finds a cluster that is not in ./data.
+
+The folder is writable, and empty at each start.
+"""
 
 
 def is_image() -> bool:

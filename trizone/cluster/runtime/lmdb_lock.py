@@ -12,6 +12,9 @@ LOCK_BYTES: Final = 8192
 
 
 def allocate_lock_file(disk: Disk, path: str, *, is_file: bool = False) -> None:
-    """Call before opening the environment at `path`. Raises OSError on a full disk."""
+    """Give the lock file its space, so that a full disk raises OSError instead. Call it before LMDB opens `path`.
+
+    `is_file` says that the environment is a single file and not a folder.
+    """
     with closing(disk.open(f"{path}-lock" if is_file else f"{path}/lock.mdb", create=True)) as file:
         file.allocate(LOCK_BYTES)

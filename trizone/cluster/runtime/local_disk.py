@@ -125,17 +125,20 @@ class LocalDisk:
         return status.f_bavail * status.f_frsize
 
     def volume(self, path: str) -> Volume:
-        """The size excludes the blocks that are reserved for root. Containers on one machine share the boot id."""
+        """Return the id and size of the file system, without the blocks that are reserved for root.
+
+        The id is built on the boot id, because containers on one machine share that.
+        """
         status = os.statvfs(path)
         blocks = status.f_blocks - status.f_bfree + status.f_bavail
         return Volume(f"{kernel_boot_id() or os.uname().nodename}/{os.stat(path).st_dev}", blocks * status.f_frsize)
 
     def boot_id(self) -> str:
-        """Where a sandbox hides the kernel's id, every process counts as a new boot."""
+        """Return the id of this boot. Where a sandbox hides it, every process counts as a new boot."""
         return kernel_boot_id() or _PROCESS_ID
 
     def mount_id(self, path: str) -> str:
-        """Where a remount would go unnoticed, every process counts as a new mount."""
+        """Return the id of this mount. Where a remount would go unnoticed, every process counts as a new mount."""
         known = mount_id(path)
         return _PROCESS_ID if known is None else known
 

@@ -28,7 +28,7 @@ REST_MAX_S: Final = 0.25
 REST_MIN_S: Final = 0.001
 """A shorter rest is put off until more has added up, because the event loop's timers cannot resolve it."""
 STEP_DIVISOR: Final = 4
-"""Beside clients, steps are this many times smaller."""
+"""While clients are active, steps are this many times smaller."""
 
 
 class LoadDetector:
@@ -73,7 +73,7 @@ class ClientActivity:
         return now < self._active_until
 
     def note(self) -> None:
-        """Record a sign of clients, such as another process's word."""
+        """Record a sign of clients, such as another process's report of them."""
         self._active_until = self._clock.boottime() + CLIENTS_LINGER_S
 
 
@@ -87,7 +87,7 @@ class TimeShare:
         self._rests_until = float("-inf")
 
     def step_size(self, alone: int) -> int:
-        """Return the rows or bytes for the next step of work that takes `alone` of them when nobody is delayed."""
+        """Return the rows or bytes for the next step: `alone` without clients, and fewer while some are active."""
         return max(1, alone // STEP_DIVISOR) if self.has_clients() else alone
 
     def record(self, began: float, ended: float) -> None:

@@ -15,14 +15,17 @@ from trizone.dynamo.spelling import closest as closest
 from trizone.dynamo.spelling import suggestion as suggestion
 
 KEY_PARTS_MAX: Final = 100
-"""Of a dotted key in TOML. The parser's time and memory grow with the square of their number."""
+"""The most parts of a dotted key in TOML. The parser's time and memory grow with the square of their number."""
 
 _TOML_TEXT: Final = re.compile(
     r""" "{3} (?: [^"\\]++ | \\. | "(?!"") )*+ "{0,5} | '{3} (?: [^']++ | '(?!'') )*+ '{0,5}
       | " (?: [^"\\\n]++ | \\. )*+ "? | ' [^'\n]*+ '? | \# [^\n]*+ | [^.=,\n"'\#]++""",
     re.DOTALL | re.VERBOSE,
 )
-"""Strings, comments, and all else but dots and what ends a key or a value."""
+"""Matches strings, comments, and all other text except dots, `=`, commas and line ends.
+
+Removing the matches reduces `a."b".c = 1` to `..=`, so that a key with many parts shows as a long run of dots.
+"""
 _PASTED: Final = {
     ("```",): "remove the Markdown fence",
     ("\u00a0", "\u202f"): "replace the no-break space there with a plain one",
@@ -46,7 +49,7 @@ def parse_toml(content: bytes, parse_float: Callable[[str], Any] = float) -> dic
 
 
 def _pasted(text: str, message: str) -> str:
-    """Names what a copy from a web page or a word processor has left at the place of a parser's message."""
+    """Return advice if the parser's message points at a typical leftover of copy and paste, and otherwise ""."""
     if not (place := re.search(r"\(at line ([0-9]+), column ([0-9]+)\)$", message)):
         return ""
     rest = text.split("\n")[int(place[1]) - 1][int(place[2]) - 1 :]

@@ -59,7 +59,7 @@ def principal_context(name: str, account_id: str) -> dict[str, tuple[str, ...]]:
 
 
 def in_force(policy: Policy, strict_rules: frozenset[StrictRule]) -> Policy:
-    """Return a policy as a cluster with these rules reads it."""
+    """Return a policy as this cluster reads it. A strict rule makes Trizone follow AWS where it is more lenient."""
     if StrictRule.VARIABLE_WITHOUT_VERSION in strict_rules:
         return tuple(statement.as_in_iam() for statement in policy)
     return policy
@@ -146,7 +146,8 @@ class Credentials:
         if token:
             session = self._session(access_key, token)
             account = self._accounts.get(session.user)
-            # The creation times differ if the user was deleted, and another has taken its name.
+            # The creation times differ if the user was deleted, and another has taken its name. A time of 0 is unknown,
+            # as for a user of the credentials file or an older token, and is not compared.
             if account is None or (account.created and session.user_created not in (0.0, account.created)):
                 raise unrecognized()
             return Key(account, b"", session.secret)

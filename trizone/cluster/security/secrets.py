@@ -39,7 +39,11 @@ class SecretError(Exception):
 
 
 class Keyring:
-    """The cluster's keys."""
+    """The cluster's keys, of which the first encrypts.
+
+    An encrypted secret is a version byte, a tag, the nonce and the ciphertext. The tag is not GCM's: it is the start of
+    the key's SHA-256, and selects the key that decrypts.
+    """
 
     def __init__(self, keys: Sequence[bytes]) -> None:
         from cryptography.hazmat.primitives.ciphers.aead import AESGCM

@@ -134,15 +134,16 @@ class Verifier(Generic[H]):
         self._service = service
         self._region = region
         self._holder_of = holder_of
-        self._keys: dict[tuple[str, str], tuple[bytes, bytes]] = {}
-        self._heads: dict[bytes, Head] = {}
-        self._last_date = (b"", "", 0)
+        self._keys: dict[tuple[str, str], tuple[bytes, bytes]] = {}  # (access key, scope) → (secret, signing key)
+        self._heads: dict[bytes, Head] = {}  # by the header's text before "Signature="
+        self._last_date = (b"", "", 0)  # the last date that was parsed: as sent, as text, and in seconds
 
     def verify(self, request: Request, now: float) -> tuple[str, H]:
         """Verify the signature at Unix time `now`, and return the access key and its holder. Raises ApiError."""
         claim = self._claim(request)
         head = claim.head
         age = now - claim.seconds
+        # These cheap tests spare an ordinary request the full checks, which also word the errors.
         if claim.expires is not None or not -SKEW_SECONDS <= age <= SKEW_SECONDS:
             self._check_time(claim, now)
         if not head.complete:
@@ -172,6 +173,7 @@ class Verifier(Generic[H]):
         date = headers.get(b"x-amz-date") or headers.get(b"date") or b""
         beginning, _, signature = header.rpartition(b"Signature=")
         head = self._heads.get(beginning)
+        # The cached head will do only if nothing is missing and the signature is the header's last part.
         if head is None or not date or not signature or b"," in signature or b" " in signature:
             parts, signed, signature = _parsed_header(header, date)
             head = self._head(parts, signed)
@@ -215,7 +217,7 @@ class Verifier(Generic[H]):
         return Claim(self._head(parts, signed), signature, text, seconds, token, int(expires))
 
     def _date(self, date: bytes) -> tuple[str, int]:
-        """In ISO-8601's basic form, and in seconds. A Date header may have HTTP's form. Raises ApiError."""
+        """Return the date in ISO-8601's basic form and in seconds. It may come in HTTP's form. Raises ApiError."""
         known, text, seconds = self._last_date
         if date == known:
             return text, seconds
@@ -227,7 +229,7 @@ class Verifier(Generic[H]):
                 raise _incomplete(
                     f"Date must be in ISO-8601 'basic format'. Got '{text}'. See http://en.wikipedia.org/wiki/ISO_8601"
                 )
-            found = timegm(parsed[:6]) - (parsed[9] or 0)
+            found = timegm(parsed[:6]) - (parsed[9] or 0)  # year to second, minus the zone's offset
             return iso(found), found
         self._last_date = (date, text, found)
         return text, found
@@ -260,6 +262,7 @@ class Verifier(Generic[H]):
             raise _invalid("'Date' must be a 'SignedHeader' in the AWS Authorization.")
 
     def _check_scope(self, claim: Claim) -> None:
+        """Raise the error that names each wrong part of the scope. The caller has found that there is one."""
         date, region, service, terminator = claim.head.scope
         told = ""
         if region != self._region:

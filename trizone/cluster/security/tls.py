@@ -98,6 +98,7 @@ class TlsCredentials:
 
 
 def _signature(files: TlsFiles) -> tuple[object, ...]:
+    """Return a value that changes whenever one of the files does. It is no cryptographic signature."""
     return file_times(files.paths())
 
 

@@ -1,5 +1,7 @@
 """Names that belong to a process until it ends, without abstract sockets or /proc.
 
+macOS has neither, so sockets.py and processes.py use these *claims* there to name sockets and to find live processes.
+
 A claim is a folder that its owner keeps locked, inside a folder that only this user can enter. The kernel unlocks it
 when the owner dies, and the next claim of any name removes it.
 """
@@ -18,7 +20,7 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 
 PARENT = "/tmp"
-"""Before $TMPDIR, which differs between shells and may leave no room in the 104 bytes of a socket's path."""
+"""Preferred to $TMPDIR, which differs between shells and may leave no room in the 104 bytes of a socket's path."""
 
 
 def folder_of(name: str) -> Path:
@@ -72,6 +74,7 @@ def links_named(name: str) -> list[str]:
 
 
 def _has_owner(folder: Path) -> bool:
+    """Return whether the folder is locked, by trying to lock it. In doubt, one that exists counts as owned."""
     try:
         with _locked(folder, fcntl.LOCK_NB):
             return False

@@ -1,4 +1,4 @@
-"""Syncs, preallocation, pipes and mounts."""
+"""File operations that differ between Linux and macOS: syncs, preallocation, pipes and mounts."""
 
 from __future__ import annotations
 
@@ -53,7 +53,10 @@ def sync_data(descriptor: int) -> None:
 
 
 def _control(descriptor: int, command: int, argument: bytes | int = 0) -> bool:
-    """False if the file system lacks the command. Other errors are raised: a second sync could hide a lost write."""
+    """Run an fcntl command, and return False if the file system lacks it.
+
+    Other errors are raised, because falling back on a second sync could hide a lost write.
+    """
     try:
         fcntl.fcntl(descriptor, command, argument)
     except OSError as error:
@@ -94,7 +97,8 @@ def _disable_copy_on_write(descriptor: int) -> None:
 def cache_single_pages(descriptor: int, start: int, end: int) -> None:
     """Allocate a file from `start` to `end`, and have Linux cache each of those pages by itself.
 
-    Nothing is written or cut off. Pages that are read on advice never form a large folio.
+    Nothing is written or cut off. Pages that are read on advice never form a large folio, a group of pages that the
+    kernel caches as one.
     """
     if hasattr(os, "posix_fadvise"):
         os.posix_fallocate(descriptor, start, end - start)
@@ -114,10 +118,11 @@ def mount_id(path: str) -> str | None:
     """What changes when the volume of `path` is mounted again; None if a remount is likely and would go unnoticed.
 
     It is the inode of the sysfs folder that ext4 and XFS create at each mount. Bind mounts of containers share it.
-    macOS has nothing like it, so there only the startup volume, which cannot be unplugged, has an id.
+    macOS has nothing like it, so there only the startup volume, which cannot be unplugged, has an id. That id
+    is the constant "", as for Linux's other file systems.
     """
     number = os.stat(path).st_dev
-    if boot_session():
+    if boot_session():  # only macOS has one
         return "" if os.path.exists(_STARTUP_VOLUME) and os.stat(_STARTUP_VOLUME).st_dev == number else None
     device = Path(f"/sys/dev/block/{os.major(number)}:{os.minor(number)}")
     for kind in ("ext4", "xfs"):

@@ -23,6 +23,8 @@ _malloc.restype = ctypes.c_void_p
 def holding_free_blocks(size: int) -> Iterator[None]:
     """Allocate the heap's free blocks of this size without touching them, and free them afterwards.
 
+    Meanwhile, malloc has to serve such a size from a new mapping, whose pages take no memory until they are used.
+
     `size` must be a multiple of the page size, and above malloc's threshold for mappings. Only for glibc.
     """
     with ExitStack() as stack:
@@ -30,5 +32,5 @@ def holding_free_blocks(size: int) -> Iterator[None]:
             block = ctypes.c_void_p(_malloc(ctypes.c_size_t(size)))
             stack.callback(_free, block)
             if not block or _usable_size(block) > size + _HEAP_PADDING_BYTES:
-                break
+                break  # malloc has failed or made a new mapping, so the heap has no such block left
         yield

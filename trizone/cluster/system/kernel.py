@@ -54,11 +54,13 @@ def usable_cores() -> set[int]:
 def idle_seconds() -> float:
     """How long the usable cores were idle or waited for a disk, in total; 0 without /proc."""
     cores = {f"cpu{number}" for number in usable_cores()}
+    # A core's row is: name, user, nice, system, idle, iowait, ... in clock ticks.
     return sum(int(row[4]) + int(row[5]) for row in _rows("/proc/stat") if row[0] in cores) / os.sysconf("SC_CLK_TCK")
 
 
 def runnable_seconds() -> float:
     """How long the main thread ran or waited for a core; 0 without /proc."""
+    # The row begins with the nanoseconds on a core, and those in the run queue.
     return sum(int(row[0]) + int(row[1]) for row in _rows("/proc/self/schedstat")) / 1e9
 
 

@@ -1,4 +1,8 @@
-"""Tying a child's life to its parent's, recognising a process by its id, and the limit of open files."""
+"""Tying a child's life to its parent's, recognising a process by its id, and the limit of open files.
+
+Linux has prctl and /proc for the first two. On macOS, a child polls for its parent, and a process makes itself known
+by *claims* (claims.py), names that it holds by a lock until it ends.
+"""
 
 from __future__ import annotations
 
@@ -39,7 +43,10 @@ def _watch(parent: int) -> None:
 
 @contextmanager
 def guarding(child: int) -> Iterator[None]:
-    """The parent's side of `end_with_parent`: a child that is suspended cannot watch, so a shell waits beside it."""
+    """Kill the child if this process ends within the block.
+
+    This adds to `end_with_parent` where there is no prctl, because a suspended child cannot poll for its parent.
+    """
     with _killing_at_exit(child) if _prctl is None else nullcontext():
         yield
 
@@ -51,6 +58,7 @@ def guarding_group(group: int) -> AbstractContextManager[None]:
 
 @contextmanager
 def _killing_at_exit(target: int) -> Iterator[None]:
+    """Keep a shell that kills `target` when its input closes at this process's death. The block's end removes it."""
     with ExitStack() as stack:
         with suppress(OSError):  # no room for another process
             command = ["/bin/sh", "-c", f"read line; kill -9 {target}"]
@@ -99,6 +107,7 @@ def is_running(pid: int) -> bool:
     if not has_proc():
         return claims.is_claimed(_name(pid))
     try:
+        # The state follows the command's name, which is in parentheses. Z is a zombie.
         return Path(f"/proc/{pid}/stat").read_bytes().rpartition(b")")[2].split()[0] != b"Z"
     except OSError:
         return False
@@ -117,7 +126,7 @@ def raise_file_limit() -> None:
 
 
 def raise_small_file_limit() -> None:
-    """For a process that is content with Linux's default limit of open files, but not with that of macOS."""
+    """Raise the low default limit of open files on macOS, to the first value that it accepts. Linux's stays."""
     if sys.platform != "linux":
         soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
         for wanted in _OPEN_FILES:

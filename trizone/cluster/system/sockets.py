@@ -1,4 +1,8 @@
-"""Socket calls that differ between systems: Unix sockets found by a name, held TCP ports, and send queues."""
+"""Socket calls that differ between systems: Unix sockets found by a name, held TCP ports, and send queues.
+
+On Linux a named socket is abstract. Elsewhere it is a file in a *claim* (claims.py), a private folder that its process
+keeps locked. An *idle* socket is bound but does not listen.
+"""
 
 from __future__ import annotations
 
@@ -58,6 +62,7 @@ def is_own_user(connection: socket.socket) -> bool:
 
 def reserve_port(port: int) -> bool:
     """Mark a TCP port as chosen until this process ends, without binding it. False if another process has marked it."""
+    # The mark is an abstract socket named after the port, or else the UDP port of the same number.
     abstract = has_abstract_sockets()
     with socket.socket(socket.AF_UNIX) if abstract else socket.socket(type=socket.SOCK_DGRAM) as mark:
         try:
@@ -95,7 +100,8 @@ def hold_port(host: str, port: int, *, shared: bool) -> Iterator[socket.socket]:
         with _udp_stand_in(host, port) as held:
             yield held
         return
-    # SO_REUSEADDR ignores connections in TIME_WAIT, but other holders too. The name keeps those apart.
+    # SO_REUSEADDR lets the bind succeed despite connections in TIME_WAIT, but also if another process holds the port
+    # in this way. The named Unix socket is a lock against that.
     with _bound(host, port, socket.SO_REUSEADDR) as held, listening(f"trizone-port-{host}-{held.getsockname()[1]}"):
         if shared:
             held.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEPORT, 1)
@@ -104,6 +110,7 @@ def hold_port(host: str, port: int, *, shared: bool) -> Iterator[socket.socket]:
 
 
 def _udp_stand_in(host: str, port: int) -> socket.socket:
+    """Return a UDP socket on a port that is also free for TCP. For port 0, try until one is free for both."""
     while True:
         with _bound(host, port, socket.SO_REUSEADDR) as free:
             try:

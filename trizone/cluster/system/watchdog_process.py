@@ -2,6 +2,10 @@
 
 It runs as a script without Trizone's packages, and imports little, because every service has one. It counts its own
 looks at the parent and reads no clock, so time in which the machine or the container was suspended does not count.
+
+Without heartbeats it samples the parent's threads. The parent is HELD if it is stopped, traced or cannot be inspected,
+which resets the count. It is WORKING if a thread runs or waits for a disk, and BLOCKED if all sleep. At the limit it
+gets SIGALRM, for which watchdog.py has installed handlers that print its stacks and exit.
 """
 
 import os
@@ -64,7 +68,7 @@ def _read(path: str) -> bytes:
 
 
 def _activity(parent: int) -> str:
-    """A parent whose log nobody reads, as in a suspended terminal, is held like a stopped one."""
+    """Sample the parent. If nobody reads the stderr that both share, as in a suspended terminal, it is HELD."""
     _, writable, _ = select.select([], [_STDERR], [], 0)
     return activity_of(_thread_states(parent)) if writable else HELD
 

@@ -1,4 +1,12 @@
-"""The clock of a service. Its wall time is the region's agreed time, which a `TimeKeeper` sets."""
+"""The clock of a service. Its wall time is the region's agreed time, which a `TimeKeeper` sets.
+
+A *calendar* is a machine's own wall clock, which may be wrong or jump. The *agreed time* is the median of the zones'
+calendars. It is kept as an *origin*, the time at which the monotonic boot clock was 0. `Trust` rises from UNCHECKED
+through GUESSED and HELD (an earlier agreement, carried on) to AGREED.
+
+Two artificial differences exist. A *shift* is an injected fault of this process's calendar. A *test's offset* moves the
+time of a whole test cluster, through an `AdvancingClock`.
+"""
 
 from __future__ import annotations
 
@@ -9,7 +17,10 @@ from trizone.cluster.runtime.clock import AdvancingClock, Clock, Trust
 from trizone.cluster.timekeeping.agreement import TimeEstimate
 
 SLEEP_S: Final = 30.0
-"""A clock that was not set for so long has slept. Linux times a suspend by the hardware clock, which can be wrong."""
+"""A clock that was not set for so long is UNCHECKED again, because the machine has probably been suspended.
+
+Linux times a suspend by the hardware clock, which can be wrong.
+"""
 STAMP_WAIT_S: Final = 3.0
 """How long writes wait until some process tells the agreed time. They then go on with the best estimate."""
 
@@ -25,7 +36,7 @@ class AgreedClock:
         self.is_shared = isinstance(machine, AdvancingClock)
         self.comparison_wanted = asyncio.Event()
         self._machine = machine
-        self._advanced = machine if isinstance(machine, AdvancingClock) else AdvancingClock()
+        self._advanced = machine if isinstance(machine, AdvancingClock) else AdvancingClock()  # whose offset is 0
         self._shift_s = 0.0
         self._origin: float | None = None
         self._trust = Trust.AGREED if self.is_shared else Trust.UNCHECKED
@@ -49,7 +60,11 @@ class AgreedClock:
         return self._trust if self.boottime() < self._valid_until else Trust.UNCHECKED
 
     def may_stamp(self) -> bool:
-        """Return False, for at most `STAMP_WAIT_S`, while `wall` is unchecked or guessed."""
+        """Return whether a write may store `wall` as its timestamp now.
+
+        While the time is unchecked or guessed, the first call asks for a comparison, and the answer is False for at
+        most `STAMP_WAIT_S` from then.
+        """
         if self._is_known and self.boottime() < self._valid_until:
             return True
         if self._stamps_wait_until is None:

@@ -1,5 +1,8 @@
 """Decides on a region's time from readings of its storage nodes' calendars. Pure.
 
+A *calendar* is a machine's wall clock. In each round, keeper.py passes its readings to `zone_times` and the result to
+`decide`. The time is AGREED if two zones confirm it, HELD if it carries an earlier agreement on, and otherwise GUESSED.
+
 Every time here is an *origin*: what a calendar showed when this process's boot clock was 0. Origins stand still while
 time passes, so readings of different moments can be compared.
 """
@@ -57,12 +60,14 @@ def decide(times: Sequence[float], held: float | None) -> TimeEstimate | None:
     if _zones_agree(times):
         return TimeEstimate(lower if held is None else _clamp(held, lower, upper), Trust.AGREED)
     if held is None:
-        return TimeEstimate(lower, Trust.GUESSED)  # a stamp from the past is overtaken, but one from the future stays
+        # Guess low: later writes overtake a timestamp from the past, but one from the future stays ahead of them.
+        return TimeEstimate(lower, Trust.GUESSED)
     nearest = _nearest(times, held)  # all processes follow that calendar, or their boot clocks would drift apart
     return TimeEstimate(nearest if abs(nearest - held) <= TOLERANCE_S else held, Trust.HELD)
 
 
 def _zones_agree(times: Sequence[float]) -> bool:
+    """Return whether another zone is close enough to the median. Two zones alone must be much closer."""
     middle = len(times) // 2
     gap_below = times[middle] - times[middle - 1]
     if len(times) == 2:

@@ -1,4 +1,12 @@
-"""Keeps a process's `AgreedClock` set: reads the calendars of storage nodes in rounds, and answers such calls."""
+"""Keeps a process's `AgreedClock` set: reads the calendars of storage nodes in rounds, and answers such calls.
+
+A *calendar* is a machine's own wall clock, and the region's *agreed time* is the median of its zones' calendars. Times
+are compared as *origins*: what a clock showed when this process's monotonic boot clock was 0. A reading is a range of
+origins, because the call takes time. agreement.py decides on the readings.
+
+`Trust` rises from UNCHECKED through GUESSED and HELD (an earlier agreement, carried on) to AGREED. UNCHECKED is 0, so
+`not clock.trust()` means that the clock has not been compared yet. Nothing is deleted by age below AGREED.
+"""
 
 from __future__ import annotations
 
@@ -134,13 +142,13 @@ class TimeKeeper:
         clock = self._clock
         if not self._is_needed:
             return
-        if clock.is_shared:
+        if clock.is_shared:  # all services are in one process, so nothing differs until a fault shifts a clock
             await clock.comparison_wanted.wait()
         while True:
             clock.comparison_wanted.clear()
             topology = self._topology()
             if topology.nodes and not topology.enabled(Feature.AGREED_TIME):
-                clock.follow_calendar()
+                clock.follow_calendar()  # during an upgrade, older nodes cannot answer
             elif self._is_round_due():
                 await self._round(topology)
                 self._log_changes()
@@ -152,6 +160,7 @@ class TimeKeeper:
         if self._clock.trust():
             self._fruitless_rounds = 0
             return CHECK_INTERVAL_S
+        # A round counts only if the cluster already has nodes to compare.
         self._fruitless_rounds += len(topology.nodes) > 1 or bool(topology.partitions)
         return min(CHECK_INTERVAL_S, START_INTERVAL_S * max(1, self._fruitless_rounds))
 
@@ -182,13 +191,15 @@ class TimeKeeper:
         await asyncio.gather(*map(read, self._sources.choose(topology.nodes.values())))
         now = clock.boottime()
         self._next_round_at = now
-        if now - began > SILENCE_S or (estimate := self._estimate(readings)) is None:  # in the first case it has slept
+        # A round that took so long means that this process was suspended, so its readings are discarded.
+        if now - began > SILENCE_S or (estimate := self._estimate(readings)) is None:
             return
         if estimate.trust is Trust.AGREED:
             self._agreed_at = now
         elif len({reading.zone for reading in readings}) > 1:  # the zones contradict each other
             self._agreed_at = float("-inf")
         self._set(estimate._replace(trust=Trust.AGREED) if now - self._agreed_at < SILENCE_S else estimate)
+        # The nodes have heard the state from before this round. If that has changed, the next round tells them soon.
         has_news = not before.is_agreed or abs(before.offset_s - clock.offset_s()) > TOLERANCE_S / 2
         if estimate.trust is Trust.AGREED and not has_news:
             self._next_round_at = now + ROUND_INTERVAL_S

@@ -1,4 +1,9 @@
-"""What operators learn about clocks: the names of processes, and the states that a storage node has heard."""
+"""What operators learn about clocks: the names of processes, and the states that a storage node has heard.
+
+Every process regularly asks storage nodes for the time, and sends its own `ClockState` along. That has its offset from
+the time on which the region's zones agree. `is_agreed` says that they agree now, and `held_time` is set if the process
+knows of any agreement. `waiting_s` is how long it has lacked a current one, without which it deletes nothing by age.
+"""
 
 from __future__ import annotations
 
@@ -51,7 +56,7 @@ class CallerClocks:
             del self._heard[next(iter(self._heard))]
 
     def recent(self, now: float) -> list[node_pb2.ClockState]:
-        """Return the states with their ages. Right clocks are included, since they outdate what other nodes hold."""
+        """Return the states with their ages. Correct clocks are included, to supersede other nodes' older reports."""
         for heard_at, state in self._heard.values():
             state.age_s = now - heard_at
         return [state for _, state in self._heard.values() if state.age_s <= EXPIRY_S]

@@ -1,4 +1,4 @@
-"""Chooses the storage nodes whose calendars a process reads. Pure."""
+"""Chooses the storage nodes whose wall clocks a process reads to find its region's time. Pure."""
 
 from __future__ import annotations
 
@@ -13,7 +13,10 @@ NODES_PER_ZONE: Final = 3
 
 
 class TimeSources:
-    """Stays with nodes that answer, and so keeps few connections. Processes with other salts spread over a zone."""
+    """One process's choice of nodes. It stays with those that answer, and so keeps few connections.
+
+    `salt` breaks ties. It differs between processes, so that they spread over a zone's nodes.
+    """
 
     def __init__(self, salt: int) -> None:
         self._salt = salt

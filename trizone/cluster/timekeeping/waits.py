@@ -1,4 +1,8 @@
-"""Lets a service's work wait for its clock, which can be wrong until it has been compared with the nodes'."""
+"""Lets a service's work wait for its clock, which can be wrong until it has been compared with the nodes'.
+
+`Clock.may_stamp` says whether the time may be stored as a timestamp. It is true once the process knows the time on
+which the region's zones agree, or has waited a few seconds for that in vain. So a wait for it needs no timeout.
+"""
 
 from __future__ import annotations
 
