@@ -40,10 +40,12 @@ async def serve(settings: AutoAdminSettings, stop: asyncio.Event) -> None:
     clock = AgreedClock(SystemClock())
     transport = GrpcTransport(security_of(settings, AUTO_ADMIN, clock.calendar))
     try:
+        # An ephemeral cluster skips fsync. This checks that the folder's data was written in a compatible mode.
         claim_folder(settings.data, "state", ephemeral=settings.ephemeral)
         with closing(LmdbState(settings.data, syncs=not settings.ephemeral)) as store:
             await _serve_from(store, settings, transport, clock, stop)
     except (StateError, DurabilityError) as error:
+        # Tell the other auto-admin processes why this one stops, so that `trizone status` can show it.
         report = node_pb2.RollCall(cluster_id=settings.cluster_id, others=settings.others, failure=str(error))
         await report_failure(transport, settings.others, report)
         raise StartError(str(error)) from error
@@ -56,6 +58,8 @@ async def _serve_from(
 ) -> None:
     executor = InlineExecutor() if settings.ephemeral else ThreadExecutor("state")
     service = AutoAdmin(settings, store, transport, executor, clock)
+    # Fault injection: the controller keeps the whole cluster's faults, and has the launcher (`trizone up`) kill and
+    # start nodes. The agent enforces the faults in this process.
     launcher = LauncherClient(settings.cluster_id)
     faults = FaultController(settings.cluster_id, clock, launcher.supervise)
     agent = FaultAgent(settings, transport)

@@ -36,14 +36,18 @@ _log = logging.getLogger(__name__)
 
 
 class Adoption:
-    """Watches for copies newer than the catalog, and adopts the newest."""
+    """Watches for copies newer than the catalog, and adopts the newest.
+
+    `control.view` has the nodes' reports. `control.newest` says whether this member leads with a valid lease. Catalogs
+    are compared by `at`, their (epoch, version).
+    """
 
     def __init__(self, control: Control, transport: Transport) -> None:
         self._control = control
         self._transport = transport
-        self._since: float | None = None
+        self._since: float | None = None  # when the loss was noticed
         self._busy = False
-        self._copies: dict[int, Topology] = {}
+        self._copies: dict[int, Topology] = {}  # by node id
 
     @property
     def needed(self) -> bool:

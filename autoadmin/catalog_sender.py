@@ -1,4 +1,8 @@
-"""Pushes the catalog over one stream: first the delta from the receiver's version, then each change."""
+"""Pushes the catalog over one stream: first the delta from the receiver's version, then each change.
+
+Auto-admin's leader runs one sender for each connected storage node and router. A catalog's version is the pair (epoch,
+version), called `at`. `Control.difference` encodes the delta since a version, or the whole catalog if it has no delta.
+"""
 
 from __future__ import annotations
 
@@ -19,7 +23,7 @@ class CatalogSender:
         self._control = control
         self._stream = stream
         self._at = (epoch, version)
-        self._owed = True  # always send one message, to confirm the connection
+        self._owed = True  # whether to send even without a change; the first message confirms the connection
         self._wake = asyncio.Event()
 
     def restart(self, epoch: int, version: int) -> None:
@@ -38,7 +42,7 @@ class CatalogSender:
                     message = self._control.difference(*self._at)
                     self._owed, self._at = False, self._control.topology.at
                     await self._stream.send(message)
-                elif not await wait_at_most(self._wake, CONFIRM_S):
+                elif not await wait_at_most(self._wake, CONFIRM_S):  # timed out
                     self._owed = True
         except TransportError:
             self._stream.close()

@@ -1,4 +1,9 @@
-"""The leader's end of the watches by which routers follow the catalog."""
+"""The leader's end of the watches by which routers follow the catalog.
+
+A *watch* is a stream to auto-admin's leader. The router sends the catalog version that it has, and its *feature level*,
+which says how new its software is. `Levels` uses that to refuse outdated routers, and to decide when the cluster may
+enable new features. `ForeignPeers` refuses the routers of other clusters.
+"""
 
 from __future__ import annotations
 
@@ -17,7 +22,7 @@ from trizone.cluster.wire import admin_pb2
 
 
 class CatalogWatches:
-    """Keeps the latest request of each open watch in `levels.watchers`."""
+    """Serves Admin/Watch, and keeps the latest request of each open watch in `levels.watchers`."""
 
     def __init__(self, control: Control, levels: Levels, foreign_peers: ForeignPeers, tasks: Tasks) -> None:
         self._control = control
@@ -47,9 +52,10 @@ class CatalogWatches:
             self._levels.watchers.pop(stream, None)
 
     async def _tell(self, sender: CatalogSender, stream: Stream, request: admin_pb2.WatchRequest) -> None:
-        """Push the catalog to a router, unless it lists no storage node.
+        """Wait until the catalog lists a storage node, and then keep pushing it to the router, unless that is too old.
 
-        After auto-admin loses its disk, the empty catalog would make routers deny all tables until a copy is adopted.
+        After auto-admin loses its disk, the empty catalog would make routers deny all tables, until the real one
+        is recovered from a storage node.
         """
         with suppress(NotLeader):
             await self._control.until(lambda topology: bool(topology.nodes))

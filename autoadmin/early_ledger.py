@@ -1,4 +1,8 @@
-"""Creates the ledger of transactions before one needs it, since auto-admin may be down by then."""
+"""Creates the ledger of transactions before one needs it, since auto-admin may be down by then.
+
+The *ledger* is an internal table that records the outcome of each transaction that spans partitions. Only auto-admin
+can create tables, and transactions should not depend on it.
+"""
 
 from __future__ import annotations
 
@@ -23,6 +27,7 @@ def lacks_ledger(topology: Topology) -> bool:
     """Return whether a transaction could span two partitions, and there is no ledger to record its outcome."""
     if topology.internal_table(ledger.PURPOSE) is not None:
         return False
+    # Only users' tables have a name; indexes and internal tables do not count.
     return sum(len(topology.partitions_of(id_)) for id_, each in topology.tables.items() if each.table.name) > 1
 
 

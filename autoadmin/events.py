@@ -1,4 +1,8 @@
-"""Remembers the latest failures and elections that the nodes' reports show, for the console. Pure."""
+"""Remembers the latest failures and elections that the nodes' reports show, for the console. Pure.
+
+Auto-admin's leader calls `observe` periodically with its *view*, which has a `NodeSeen` for each connected storage
+node. In that, `since` is when its connection began, and `leads` has the partitions that it leads.
+"""
 
 from __future__ import annotations
 
@@ -29,15 +33,17 @@ class EventLog:
     ) -> None:
         """Record what has changed. `names` are those of the nodes, and `now` is on the view's clock."""
         live = view.live(now)
-        for node in sorted(names, key=live.__contains__):  # a failure comes before the elections that it causes
+        for node in sorted(names, key=live.__contains__):  # down nodes first: a failure precedes its elections
+            # Skip a node that has not yet had the time to report to this leader.
             if node in live or node in self._nodes or view.silence(node, now) > SILENT_SECONDS:
                 for change in self._changes(node, view.nodes[node] if node in live else None):
                     self.events.append(admin_pb2.ClusterEvent(time=wall, text=f"{names[node]} {change}"))
         self._nodes = {node: seen for node, seen in self._nodes.items() if node in names}
-        if len(self._leaders) > 2 * len(partitions):
+        if len(self._leaders) > 2 * len(partitions):  # forget deleted partitions, once there are many
             self._leaders = {id_: leader for id_, leader in self._leaders.items() if id_ in partitions}
 
     def _changes(self, node: int, new: NodeSeen | None) -> Iterator[str]:
+        """Store the node's new state, which is None if it is down, and yield a phrase for each change."""
         is_known, old = node in self._nodes, self._nodes.get(node)
         self._nodes[node] = new
         if new is None:
@@ -53,7 +59,7 @@ class EventLog:
                 if impairment.reason
                 else "is no longer impaired"
             )
-        if old is None or old.leads is not new.leads:
+        if old is None or old.leads is not new.leads:  # a report without changes keeps the same object
             gained = new.leads.keys() - (old.leads if old else ())
             if count := sum(self._takes_over(each, new.leads[each]) for each in gained):
                 yield f"took over {_partitions(count)}"

@@ -1,6 +1,10 @@
 """Executes the catalog changes that the planner and callers request, one at a time.
 
 Each change is durable on a majority of auto-admin's members before it is published.
+
+The catalog's `topology` is the desired state of the cluster, and `topology.at` its (epoch, version). The *view* is the
+observed state, from the storage nodes' reports. `run` has the planner compare the two. A *repair* plan moves replicas
+and leaders. Callers pass `change` a function, which runs in its *turn*: under a lock, on the newest catalog.
 """
 
 from __future__ import annotations
@@ -66,8 +70,8 @@ class Control:
         self._role_listeners: list[Callable[[], None]] = []
         self._rules = rules
         self.index_delay = IndexDelay(index_delay_s)
-        self._repairs_due = 0.0
-        self._look_by = 0.0
+        self._repairs_due = 0.0  # the earliest time for the next repair plan
+        self._look_by = 0.0  # from this time on, even a report without changes triggers planning
         self._silence_check_at = 0.0
         self._catalog = Catalog(Topology(cluster_id), Counters())
         self._turn = asyncio.Lock()
@@ -181,7 +185,7 @@ class Control:
 
     def restore(self, catalog: Catalog) -> None:
         """Machine: replace the catalog unconditionally."""
-        self._encoder.encode(catalog.topology)  # later, this pause could cost a leader its lease
+        self._encoder.encode(catalog.topology)  # fill its cache now: as a leader, the pause could cost the lease
         self._catalog = catalog
         self._messages.clear()
         self._announce()
@@ -247,7 +251,7 @@ class Control:
             update = self.topology.difference(epoch, version)
             if update.from_version:
                 message = update_to_wire(update).SerializeToString()
-            else:
+            else:  # the whole catalog, which is encoded once and cached under (0, 0)
                 message = self._messages[0, 0] = self._messages.get((0, 0)) or self._encoder.encode(self.topology)
             self._messages[epoch, version] = message
         return message
@@ -283,6 +287,7 @@ class Control:
                 await self.attempt(self._first_change)
             now = self.now()
             actions = self._plan_tables()
+            # If it is too early for a repair plan now, the first report after `_repairs_due` triggers one.
             self._look_by, took = self._repairs_due, self.now() - now
             for action in actions:
                 await self.attempt(partial(self._renewed, action))
@@ -313,13 +318,19 @@ class Control:
         return self.index_delay.due(plan_tables(self.topology, self.view), self.now(), self.topology.table)
 
     def _renewed(self, action: Action, catalog: Catalog) -> CatalogChange | None:
-        """Plans again if other changes came first. A stream of them would otherwise outdate every plan."""
+        """Return the action's change. If the catalog has changed since, plan an action of the same type again first.
+
+        An outdated action does nothing, so a steady stream of other changes would otherwise starve it.
+        """
         if action.planned_on != catalog.topology.at:
             action = next((each for each in self._plan_tables() if type(each) is type(action)), action)
         return perform(action, catalog)
 
     async def _repair(self, catalog: Catalog) -> CatalogChange | None:
-        """Plans in its turn, so that no other change outdates the plan."""
+        """Plan repairs, and return the change for the first action. It holds the turn, so nothing outdates the plan.
+
+        The planner yields None between its passes, which lets this pause for heartbeats and reports.
+        """
         action, spent, began = None, 0.0, self.now()
         self._repairs_due = self._look_by = began + REPAIR_SECONDS  # in case the plan fails
         for action in plan_repairs(catalog.topology, self.view, began, self._rules):

@@ -188,7 +188,7 @@ class FaultController:
                 return entries
             case messages.CancelTransition(request_id):
                 if held := self._transitions.get(request_id):
-                    held.owner.hits -= 1
+                    held.owner.hits -= 1  # give back the hit that `BeginTransition` counted
                     self._end_transition(request_id)
                     await self._publish()
                 return []
@@ -230,9 +230,11 @@ class FaultController:
         if fault.kind in ("kill", "restart"):
             names = [fault.node] if fault.node else [node.name for node in self._nodes.values()]
             async with self._supervising:
+                # A dry run: `killable` only asks whether these nodes could be killed.
                 await self._supervise(msgspec.structs.replace(self._stopped, killable=frozenset(names)))
 
     async def _renew(self, lease: str, *, clears: bool) -> list[_FaultEntry]:
+        """Start or extend a lease, and return its faults. With `clears`, also end them. Raises FaultError."""
         if lease in self._leases:
             self._leases[lease].cancel()
         elif len(self._leases) >= LEASES_MAX:
@@ -353,7 +355,8 @@ class FaultController:
     def _count_hit(self, ids: list[int]) -> list[_FaultEntry]:
         """Count a hit for the first of these faults that has any left, and return it in a list, which may be empty.
 
-        A fault for "the next N requests" ends with its Nth hit, except that slow-table waits for its transitions.
+        A fault for "the next N requests" ends with its Nth hit, except that slow-table waits for its transitions. N is
+        `fault.next`, which is None if there is no limit.
         """
         entries = filter(None, map(self._active.get, ids))
         entry = next((each for each in entries if each.hits != each.fault.next), None)
@@ -375,7 +378,7 @@ class FaultController:
             self._begin_phase(request_id, held.owner, later)
         else:
             self._end_transition(request_id)
-        self._expire()
+        self._expire()  # without ids, it only publishes
 
     def _end_transition(self, request_id: str) -> None:
         """End a transition, and its fault if that has no hits and no other transition left."""

@@ -1,4 +1,8 @@
-"""Keeps a backfilled index CREATING until the storage nodes have verified its stores."""
+"""Keeps a backfilled index CREATING until the storage nodes have verified its stores.
+
+A global index is stored in a table of its own, whose id identifies it here. Each time that the planner finds indexes
+fully backfilled, index_delay.py passes them to `verified`, and only those that it returns become ACTIVE.
+"""
 
 from __future__ import annotations
 
@@ -32,7 +36,10 @@ class IndexChecks:
         return frozenset(index for index in indexes if index not in self._checks or self._checks[index].done())
 
     def _may_have_blocks(self, index: int) -> bool:
-        """Judge by the size of the index's base table, since the reports of its own partitions lag."""
+        """Return whether the index needs verifying: backfills may write sorted blocks in bulk, and it is not small.
+
+        The size is that of its base table (`index_of`), since the reports of its own partitions lag.
+        """
         topology, view = self._control.topology, self._control.view
         if (table := topology.table(index)) is None or not topology.enabled(Feature.SORTED_BLOCKS):
             return False

@@ -2,6 +2,9 @@
 
 A table that gains a vector index also stays UPDATING for a moment: clients count on DynamoDB's allocation phase.
 They also wait to see `Backfilling`, which a small table would end between two polls.
+
+executor.py filters every plan through `due`. The planner repeats an activation until it is done, so one that is held
+back returns with the next plan. An index is identified by the id of the table that holds its rows.
 """
 
 from __future__ import annotations
@@ -15,7 +18,11 @@ from trizone.dynamo.table import Table
 
 ALLOCATION_S = 2.0
 VECTOR_DELAY_MIN_S = 6.0
-"""With the allocation, it outlasts three retries of an SDK (7 s), so that the refusal of a second index is seen."""
+"""The shortest delay for a vector index.
+
+Creating a second index is refused meanwhile. With `ALLOCATION_S`, that outlasts an SDK's three retries (7 s), so the
+application sees the error.
+"""
 
 
 class IndexDelay:
@@ -34,9 +41,10 @@ class IndexDelay:
 
     def due(self, plan: Sequence[Action], now: float, table_of: Callable[[int], Table | None]) -> list[Action]:
         """The plan without the activations that must still wait."""
-        known, self._deadlines = self._deadlines, {}
+        known, self._deadlines = self._deadlines, {}  # those that `ready` does not carry over are dropped
 
         def ready(ids: frozenset[int], delays: dict[int, float]) -> frozenset[int]:
+            """Start or keep a deadline for each id in `delays`, and return the `ids` that have none in the future."""
             self._deadlines |= {id_: known.get(id_, now + seconds) for id_, seconds in delays.items()}
             return frozenset(id_ for id_ in ids if self._deadlines.get(id_, now) <= now)
 

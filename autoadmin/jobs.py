@@ -57,6 +57,7 @@ def with_current_jobs(catalog: Catalog, view: View, now: float, *, may_expire: b
             changed[job_id] = job.with_progress(parts)
         elif not job.running and len(job.parts) > 1:
             changed[job_id] = _with_parts_summed(job)
+    # The value None deletes a job. At the time 0, no job counts as old.
     return with_records(catalog, JOBS, changed | dict.fromkeys(_expired_job_ids(jobs, now if may_expire else 0.0)))
 
 

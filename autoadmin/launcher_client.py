@@ -1,4 +1,8 @@
-"""Asks `trizone up`, the parent of this process, to kill, freeze and start storage nodes."""
+"""Asks `trizone up`, the parent of this process, to kill, freeze and start storage nodes.
+
+fault_controller.py uses it for injected faults. Each request is one line of JSON on a Unix socket, and lists all nodes
+that should now be `killed` or `frozen`. Its field `killable` only asks whether those nodes could be killed.
+"""
 
 from __future__ import annotations
 
@@ -14,7 +18,7 @@ from trizone.cluster.system.sockets import address_of
 
 
 class LauncherClient:
-    """The connection stays open: when it ends, the launcher lets all nodes run again."""
+    """The client of the launcher. Its connection stays open: when it ends, the launcher lets all nodes run again."""
 
     def __init__(self, cluster_id: str) -> None:
         self._name = launcher_socket(os.getppid(), cluster_id)
@@ -30,7 +34,7 @@ class LauncherClient:
             self.close()
             if nodes.killed or nodes.killable:
                 raise FaultError("Only trizone up can kill and start nodes; use freeze, or your supervisor.") from None
-            return  # the transports hold a frozen node's messages anyway
+            return  # freezing works without a launcher, since fault injection also holds back the node's messages
         if reply.error:
             raise FaultError(reply.error)
 

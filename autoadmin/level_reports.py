@@ -1,4 +1,10 @@
-"""Which feature level each process and linked region supports, and how far the cluster's levels may rise. Pure."""
+"""Which feature level each process and linked region supports, and how far the cluster's levels may rise. Pure.
+
+A *level* numbers the formats that a release understands. A cluster has two, which rise after a rolling upgrade. Its
+*required* level rises once all its own processes support a higher one; older processes are refused from then on. Its
+*feature* level, which allows writing the new formats, follows once the regions that it replicates with require that
+level too. levels.py collects the reports, and commits what `allowed` returns.
+"""
 
 from __future__ import annotations
 
@@ -17,6 +23,7 @@ class LevelReports:
 
     def __init__(self, now: float) -> None:
         self._since = now
+        # Both map (name, level) to the time of that report. So a name can have several levels until the old expire.
         self._processes: dict[tuple[str, int], float] = {}
         self._regions: dict[tuple[str, int], float] = {}
 
@@ -44,10 +51,11 @@ class LevelReports:
     def allowed(self, topology: Topology, limit: int) -> tuple[int, int, list[str]]:
         """The required level, the feature level, and who keeps them below `limit`. Neither level falls."""
         processes = list(self._processes)
+        # The other regions of global tables count as level 0 until they are reported.
         regions = {
             replica.region: 0 for record in topology.tables.values() for replica in receiving_regions(record.table)
         }
-        if regions and not self._regions:
+        if regions and not self._regions:  # global tables need a replicator, but none has reported, so it may be old
             processes.append(("the replicator", 0))
         regions.update(sorted(self._regions))  # a region's required level never falls, so its highest report counts
         required = max(topology.required_level, min([limit, *(level for _, level in processes)]))

@@ -1,4 +1,9 @@
-"""Raises the cluster's feature level when every process supports a higher one, and refuses older processes."""
+"""Raises the cluster's feature level when every process supports a higher one, and refuses older processes.
+
+A *level* numbers the formats that a release understands. Processes below the catalog's `required_level` are refused,
+and its `feature_level` says which formats may be written. level_reports.py computes both. Storage nodes state their
+level in their reports, and routers in their *watches*, the streams on which they follow the catalog.
+"""
 
 from __future__ import annotations
 
@@ -26,7 +31,10 @@ _log = logging.getLogger(__name__)
 
 
 class Levels:
-    """`watchers` holds the latest request of each open watch; `CatalogWatches` maintains it."""
+    """Collects the processes' levels on auto-admin's leader, and raises the cluster's up to `member.level_limit`.
+
+    `watchers` holds the latest request of each open watch; `CatalogWatches` maintains it.
+    """
 
     def __init__(self, control: Control, member: AdminMember, adoption: Adoption) -> None:
         self.watchers: dict[Stream, admin_pb2.WatchRequest] = {}
@@ -64,7 +72,7 @@ class Levels:
         if name not in self._refused and len(self._refused) < LOGGED_MAX:
             self._refused.add(name)
             _log.error("%s", too_old(name, level, topology.required_level))
-        # The first release knows no levels. With `not_leader` it does not take this for a catalog.
+        # The first release ignores `required_level`. `not_leader` keeps it from taking this for an empty catalog.
         refusal = common_pb2.CatalogUpdate(
             cluster_id=topology.cluster_id, not_leader=True, required_level=topology.required_level
         )
@@ -85,6 +93,10 @@ class Levels:
                         _log.info("the feature level is now %d", after.feature_level)
 
     def _raised(self, catalog: Catalog) -> CatalogChange | None:
+        """Return the change that raises the levels as far as the reports allow, or None.
+
+        It waits until all have had time to report, and while the catalog may yet be replaced by a storage node's copy.
+        """
         topology = catalog.topology
         self._collect()
         if not self._reports.settled(self._now()) or not topology.nodes or self._adoption.needed:
@@ -96,6 +108,7 @@ class Levels:
         return with_levels(catalog, required, enabled)
 
     def _collect(self) -> None:
+        """Record the level of each known process. A silent one counts as level 0, and so blocks any rise."""
         now, live, seen = self._now(), self._control.live(), self._control.view.nodes
         for node in self._control.topology.nodes.values():
             level = seen[node.id].report.supported_level if node.id in live else 0

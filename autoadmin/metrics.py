@@ -70,7 +70,10 @@ class AutoAdminMetrics(Collector):
             yield _gauge("archive_problems", "Its problems that the status shows.", len(archive.problems))
 
     def _nodes(self) -> GaugeMetricFamily:
-        """One series for each name, which a node with an emptied disk shares with its predecessor."""
+        """Return whether each storage node is heard.
+
+        A node whose disk was emptied returns with a new id and its old name. Both ids then share one series.
+        """
         family = GaugeMetricFamily(
             "trizone_autoadmin_node_heard",
             "For each storage node in the catalog: 1, or 0 while it is silent.",
@@ -91,6 +94,7 @@ class AutoAdminMetrics(Collector):
         topology = self._service.topology
         for partition, share in self._service.admission.hottest_shares():
             table = topology.table(partition.table)
+            # An index is a table whose `index_of` is its base table's id. Internal and deleted tables have no name.
             if table and (base := topology.table(table.index_of or table.id)) and base.name:
                 family.add_metric((base.name, table.index_name, str(partition.id)), share)
         return family

@@ -1,4 +1,12 @@
-"""The leader's end of the storage nodes' sessions."""
+"""The leader's end of the storage nodes' sessions.
+
+A *session* is a stream on which a node sends reports to auto-admin's leader, and receives the catalog. Its first report
+is complete; later ones may be `partial` or `unchanged`. `control.view` accumulates them.
+
+Each report names the (epoch, version) of the node's copy of the catalog, where (0, 0) stands for none. A copy that is
+newer than auto-admin's shows that auto-admin has lost its state, and `adoption` then recovers the catalog from the
+nodes. The `attester` remembers how often each node has flushed, so that the node can detect lost writes after a start.
+"""
 
 from __future__ import annotations
 
@@ -21,7 +29,7 @@ from trizone.cluster.runtime.tasks import Tasks, TurnLimit
 from trizone.cluster.wire import node_pb2
 
 REPORTS_PER_TURN = 32
-"""All nodes may report at once, and the members' heartbeats must pass between them."""
+"""The most reports handled in one turn of the event loop, so that a burst does not delay auto-admin's heartbeats."""
 
 _log = logging.getLogger(__name__)
 
@@ -84,7 +92,7 @@ class NodeSessions:
                 await self._turns.take()
                 report = node_pb2.Report.FromString(message)
                 self._attester.heard(report)
-                if await self._refuse_old_node(first, stream):
+                if await self._refuse_old_node(first, stream):  # the cluster may require a newer version by now
                     break
                 if (report.unchanged or report.partial) and node not in self._control.view.nodes:
                     break  # the view has lost this node; its next session sends a full report
@@ -108,8 +116,12 @@ class NodeSessions:
     def _trusted_copy(self, report: node_pb2.Report) -> tuple[int, int]:
         """The version from which a node gets deltas, so that a failover does not send the whole catalog to all.
 
-        Any other copy is replaced: after a rollback of auto-admin, its version may be of a history that was lost.
-        A rollback takes a restart, so a node's last update must be younger than this process.
+        After a rollback of auto-admin, a node's version may belong to a lost history, to which deltas do not apply. So
+        a version other than the current one is trusted only if both of these hold; otherwise the result is (0, 0):
+
+        - A leader has confirmed it within `RESUME_WINDOW_S` (`report.resumes`), and this process is older than that. A
+          rollback takes a restart, so none can have happened since.
+        - It is not above `inherited`, the version at which this member began to lead.
         """
         at = report.catalog_epoch, report.catalog_version
         resumes = report.resumes and self._control.now() - self._started_at > RESUME_WINDOW_S
@@ -133,7 +145,11 @@ class NodeSessions:
                 pass
 
     async def _take_report(self, report: node_pb2.Report) -> None:
-        """A registered node's report waits for no change of the catalog, or a queue of them would silence the node."""
+        """Record a report, register the node if it is new or has changed, and pass on its finished splits.
+
+        `with_node` is tried first outside `change`, which queues behind all other changes. If every report waited
+        there, a long queue would make the node seem silent.
+        """
         self._control.heard(report)
         await self._adoption.consider()
         if not self._adoption.needed:

@@ -60,9 +60,9 @@ def with_scaled_tables(catalog: Catalog, region: str, minutes: Minutes, now: flo
             tables[table.id] = scheduled
         for target in targets_in(scheduled, region):
             record_id = activities_id(table.id, target.dimension)
-            changes.pop(record_id, None)
+            changes.pop(record_id, None)  # it has a target, so cancel its deletion
             history = stored.get(record_id, ())
-            for run in runs.get(target.dimension, ()):
+            for run in runs.get(target.dimension, ()):  # a scheduled run changes bounds, so its activity has no units
                 history = changes[record_id] = _with_activity(history, ScalingActivity(now, 0, 0, "", run))
             if activity := _next_activity(table, target, history, minutes, now):
                 changes[record_id] = _with_activity(history, activity)
@@ -99,6 +99,7 @@ def _next_activity(
     if after == units or is_recent_change:
         if target.policy is None:
             return None
+        # Each minute is (read, write), so `is_write` serves as the index.
         after = tracked_units(target, units, [minute[is_write] for minute in minutes(_table_id(owner))])
         cause = target.policy.name
         # Scale in only once the target is `SCALE_IN_MINUTES` old, and the units are a minute old.

@@ -1,6 +1,10 @@
 """Auto-admin on the network: nodes' sessions, routers' watches, and the calls that change tables.
 
 Only the leader serves these. Other members redirect the caller to the leader, if they know it.
+
+`AutoAdmin` builds all parts of one *member*, a process in auto-admin's Raft group. `AdminMember` runs Raft, `Gathering`
+forms the group, and `Control` holds the catalog and commits its changes. `Adoption` recovers a lost catalog from the
+storage nodes. *Sessions* and *watches* are the streams on which nodes and routers receive the catalog.
 """
 
 from __future__ import annotations
@@ -87,9 +91,10 @@ class AutoAdmin:
         *,
         lazy_partitions: bool = False,
     ) -> None:
-        """Without a `key_ring` it has that of its settings. Raises SettingsError.
+        """Build the parts. `storage` and `key_ring` default to those that the settings name. Raises SettingsError.
 
-        `lazy_partitions` is only for a cluster in a single process, whose nodes cannot fail one by one unasked.
+        With `lazy_partitions`, new partitions start *lazy*: without followers. That is only for a cluster in a single
+        process, where a node fails alone only by an injected fault.
         """
         self._settings = settings
         self._transport = transport
@@ -228,7 +233,7 @@ class AutoAdmin:
         if not self._settings.others:
             leading = self._member.tasks.essential(self._until(lambda: self.serving))
             await asyncio.wait([leading])
-            if leading.cancelled():
+            if leading.cancelled():  # the member has stopped; `run` raises the error that caused it
                 await self.run()
             await self.keys.check_start()  # again, since the saved catalog lags behind the log
 
@@ -251,7 +256,7 @@ class AutoAdmin:
     async def list_begun_lazy(self, *, for_good: bool) -> list[int]:
         """Return the partitions that began lazy, after any change under way. With `for_good`, no later one will."""
         self._tables.creates_lazy_partitions &= not for_good
-        topology = await self._control.change(lambda _: None)
+        topology = await self._control.change(lambda _: None)  # changes nothing, but queues behind the others
         return [each.id for each in topology.partitions.values() if each.began_lazy()]
 
     async def add_followers(self, partitions: Collection[int]) -> None:
@@ -327,7 +332,10 @@ class AutoAdmin:
         )
 
     async def _changed(self, change: UnaryHandler, message: bytes) -> bytes:
-        """Serve a table change, or redirect to the leader."""
+        """Serve a call that only the leader may answer, or redirect to the leader.
+
+        The redirect is a `TableReply` for every method, since all replies use the same field numbers for it.
+        """
         if await self._leads():
             try:
                 return await change(message)

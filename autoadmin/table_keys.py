@@ -1,4 +1,13 @@
-"""Gives every table its data keys, wraps them again for another key, and records which keys the service refuses."""
+"""Gives every table its data keys, wraps them again for another key, and records which keys the service refuses.
+
+A table's items are encrypted with its *data keys*. The catalog stores those in `table.encryption`, *wrapped*
+(encrypted) by a *master* key of the *key service*, which is KMS or a key file. `table.sse_key` is the key that the user
+asked for, or "" for the default key, and `encryption.chosen` is the `sse_key` for which the keys were last wrapped. A
+table without keys is *plain*. While the service refuses its master, a table is *locked*, and has a `key_refusal`.
+
+The *ring* caches unwrapped keys and checks them periodically; it is None without a key service. calls/tables.py uses
+`for_new_table` and `for_other_key`, and `run` looks after the existing tables on auto-admin's leader.
+"""
 
 from __future__ import annotations
 
@@ -41,7 +50,7 @@ def service_setting(settings: AutoAdminSettings) -> str:
 
 
 class TableKeyControl:
-    """Without a `ring`, and until the cluster's feature level and its storage nodes allow it, tables get no keys."""
+    """Manages the tables' keys. They get none without a `ring`, or until the feature level and the nodes allow it."""
 
     def __init__(
         self,
@@ -117,7 +126,7 @@ class TableKeyControl:
                 await self._probe()
 
     async def _probe(self) -> None:
-        """Without tables nothing else asks KMS, and a wrong setting would stay unnoticed."""
+        """Test KMS periodically while there are no tables, since a wrong setting would otherwise stay unnoticed."""
         if self._control.topology.tables or not self._settings.kms_endpoint:
             self._probe_failure = ""
         elif (now := self._clock.boottime()) >= self._probe_at:
@@ -131,7 +140,11 @@ class TableKeyControl:
                 self._probe_failure = f"The key service refuses kms_default_key: {error}"
 
     async def _gives_keys(self) -> bool:
-        """A cluster with plain tables stays plain until its nodes are ready. One without never gets a plain table."""
+        """Return whether tables get keys now.
+
+        A cluster with plain tables stays plain until all its nodes have the key service. A cluster without tables
+        encrypts from the start, and `check_nodes` refuses its first table while a node is not ready.
+        """
         await self._check_like_others()
         topology = self._control.topology
         if self._ring is None or not topology.enabled(Feature.ENCRYPTION):
@@ -139,7 +152,10 @@ class TableKeyControl:
         return not (topology.tables and self._awaited_nodes(among=topology.nodes))
 
     def _awaited_nodes(self, among: Iterable[int]) -> list[str]:
-        """The names of the nodes that keep the cluster from its first keys, which cannot be taken back."""
+        """Return the names of the nodes that must report a key service before encryption begins, which is for good.
+
+        The list is empty once any table has keys. Lost or draining nodes without replicas do not count.
+        """
         topology, seen = self._control.topology, self._control.view.nodes
         if any(_all_keys(topology)):
             return []
@@ -149,7 +165,10 @@ class TableKeyControl:
         return sorted(topology.nodes[node].name for node in needed.intersection(among) - ready)
 
     async def _check_like_others(self) -> None:
-        """A member that started without the catalog could not check its settings. Raises KeyUnreachableError."""
+        """Raise KeyUnreachableError unless this member has the key service that the existing tables use.
+
+        `check_start` cannot tell if the member started without the catalog.
+        """
         if (keys := next(_all_keys(self._control.topology), None)) is not None:
             await self._check_service(keys)
 
@@ -157,7 +176,7 @@ class TableKeyControl:
         if keys.service and keys.service != service_setting(self._settings):
             raise KeyUnreachableError(f"This cluster's tables are encrypted, and need the setting {keys.service}.")
         if self._ring is not None and self._settings.encryption_key_file:
-            with suppress(KeyRefusedError):
+            with suppress(KeyRefusedError):  # a trial, of which only KeyUnreachableError shows a wrong setting
                 await self._ring.service.unwrap(keys.master, keys.data_keys[-1].wrapped, keys.context)
 
     async def _commit(self, changes: list[KeyChange]) -> None:
@@ -165,7 +184,7 @@ class TableKeyControl:
             await self._control.attempt(partial(with_keys, changes=changes))
 
     def _new_states(self, ring: KeyRing) -> list[KeyChange]:
-        """Only a decision of the service changes a state."""
+        """Return the changes that lock or unlock tables. Only the service's answer does that, never an outage."""
         encrypted = [(table, table.encryption) for table in _owners(self._control.topology) if table.encryption]
         ring.retain({keys.id for _, keys in encrypted})
         changes: list[KeyChange] = []
@@ -198,7 +217,7 @@ class TableKeyControl:
                 except KeyRefusedError:
                     if table.encryption is not None:
                         raise
-                    # A key's name alone never locks a table or keeps it plain.
+                    # A plain table names a key that is refused. Use the default key, rather than leave it plain.
                     keys = await self._wrapped(table, await self._master(""), "")
                 changes.append((table, keys, None))
             except (KeyRefusedError, KeyUnreachableError) as error:
@@ -212,14 +231,14 @@ class TableKeyControl:
 
     async def _with_chosen_key(self, table: Table) -> Table:
         master = await self._master(table.sse_key)
-        shown = table.sse_key and master
+        shown = table.sse_key and master  # the resolved ARN, but still "" for the default key
         return replace(table, sse_key=shown, encryption=await self._wrapped(table, master, shown))
 
     async def _inherited(self, table: Table) -> TableKeys:
         """Keys under a key that comes from a backup, another region or the time before encryption.
 
-        It may be made up, or of another region or account. Then the table keeps its master or gets the default one,
-        unless the key is a replica's own.
+        That key may not exist, or belong to another region or account. The table then keeps its master, or gets the
+        default one. There is no such fallback for a key that the user has chosen for this region, in `replica_keys`.
         """
         key = table.sse_key
         is_chosen = table.replica_keys.get(table.region, "") == key
@@ -238,7 +257,7 @@ class TableKeyControl:
         return error.code in (DISABLED, INVALID_STATE)
 
     async def _master(self, key: str) -> str:
-        """The default key also serves as the AWS managed key."""
+        """Resolve a key's name to its ARN. Both "" and the AWS managed key stand for the default key."""
         assert self._ring is not None
         return await self._ring.service.describe("" if key == aws_managed_key(key) else key)
 
@@ -257,6 +276,7 @@ class TableKeyControl:
 
 
 def _owners(topology: Topology) -> list[Table]:
+    """Return the tables that have keys of their own. The table of an index shares those of its base table."""
     return [record.table for record in topology.tables.values() if not record.table.index_of]
 
 

@@ -228,6 +228,7 @@ class ReplicatedLog:
         self._restarts = self._dirty = False
         self.writing = True
         try:
+            # The peers' flush counts are saved only periodically, but those that came with votes go with this flush.
             if self.attester is not None and self.attester.has_heard_votes:
                 await self.attester.save_votes()
             await self._executor.run(partial(self._write_and_count, write))
@@ -239,6 +240,7 @@ class ReplicatedLog:
             flushed(last, epoch)
 
     def _write_and_count(self, write: StateWrite) -> None:
+        """Write the transaction, and only then publish its flush count, to the peers and in a separate file."""
         self._store.write(write)
         if self.attester is not None:
             self.attester.roll_call.flushes = write.member.flushes

@@ -3,6 +3,11 @@
 The moves come to rest, because no rule undoes an earlier one. Only a move off a filling disk may leave another disk
 with little headroom (disks.py). A move for bytes brings two nodes closer by a minimum step. A move for counts takes a
 partition that is too small to matter, or one that does not widen the gap in bytes. Sizes are recent peaks (view.py).
+
+planner.py calls `plan_balance` after it has planned repairs, with what is left of the `budget` of concurrent rebuilds.
+A move adds a replica on the target node, and marks the old one as `leaving`. A *full* replica stores items, unlike a
+`log_only` one. A *filling* disk has too little free space, by its `excess` in bytes. To *level* is to even out bytes
+and counts. `situation.unsteady` has the partitions that are changing or unhealthy.
 """
 
 from __future__ import annotations
@@ -41,6 +46,7 @@ def plan_balance(situation: Situation, budget: Budget) -> Iterator[AddReplica]:
     zones = [[node.id for node in nodes] for _, nodes in sorted(situation.zones.items()) if len(nodes) > 1]
     if not zones or budget.rebuilds <= 0:
         return
+    # `URGENCY` lists the kinds of repair. A frozen partition waits for encryption keys, and must not hold up the rest.
     repairs = (each for each in situation.unsteady if each.change in URGENCY and not situation.is_frozen(each))
     is_repairing = bool(budget.planned) or any(repairs)
     disks, moved = _disks_after_moves(situation), set[int]()
@@ -119,6 +125,7 @@ class _Zone:
         self._nodes = sorted(nodes, key=lambda node: (situation.topology.nodes[node].name, node))
         self._counts = {node: situation.loads[node] for node in nodes}
         self._bytes = dict.fromkeys(nodes, 0)
+        # By node: (partition, replica id, bytes) for each of its full replicas.
         self._held: dict[int, list[tuple[Partition, int, int]]] = {node: [] for node in nodes}
         self._movable: dict[int, list[_Replica]] = {}
         self._knows_sizes = True
@@ -132,6 +139,7 @@ class _Zone:
         total = sum(self._bytes.values())
         self._mean = total / len(nodes)
         is_small = total < ZONE_BYTES_MIN
+        # Partitions up to this size move freely for counts. In a small zone, that is all of them.
         self._negligible = ZONE_BYTES_MIN if is_small else NEGLIGIBLE * self._mean / max(1, sum(self._counts.values()))
 
     def steps(self, budget: Budget, *, may_level: bool) -> Iterator[AddReplica]:
@@ -175,6 +183,7 @@ class _Zone:
         """Exchange a replica that alone is too large for smaller ones, with a difference close to half of the gap."""
         for source, target, gap, step in self._gaps():
             smaller = sorted(self._sizable(target, source), key=lambda each: each.size)
+            # Each is (remaining gap, the large replica, those moved back). The fewest moves win, then the least gap.
             options = [
                 (abs(gap - 2 * net), large, returned)
                 for large in (self._sizable(source, target) if smaller else ())
@@ -188,13 +197,17 @@ class _Zone:
         return []
 
     def _selections(self, by_size: list[_Replica], wanted: float) -> Iterator[list[_Replica]]:
-        """Yield selections whose sizes add up to about `wanted`, and that can move together with one more replica."""
+        """Yield selections whose sizes add up to about `wanted`, and that can move together with one more replica.
+
+        The search is greedy. Each round offers the replicas just below and just above the remaining size, then keeps
+        the one below, and goes on among the smaller ones.
+        """
         chosen: list[_Replica] = []
         end = len(by_size)
         while len(chosen) + 1 < self._situation.rules.rebuilds_at_once:
             at = bisect_left(by_size, wanted, hi=end, key=lambda each: each.size)
             yield from ([*chosen, each] for each in by_size[max(0, at - 1) : min(end, at + 1)])
-            if not at:
+            if not at:  # no replica is below the remaining size
                 return
             end = at - 1
             chosen.append(by_size[end])

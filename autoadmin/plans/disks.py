@@ -30,10 +30,12 @@ def footprint(size: int, items: int = 0) -> int:
 
 @dataclass(eq=False)
 class _Disk:
+    """One disk, which several nodes may share. All values are bytes; `added` is a supposed change of its data."""
+
     size: int
-    free: int
-    data: int = 0
-    incoming: int = 0
+    free: int  # without the reserve, but with the trash, which nodes delete when they need the space
+    data: int = 0  # the footprint of its replicas
+    incoming: int = 0  # with `outgoing`: the footprints of the moves under way
     outgoing: int = 0
 
     def margin(self, added: int) -> float:
@@ -47,7 +49,7 @@ class Disks:
     """The reported disks, and the moves that will change them. Older nodes report none, and are never filling."""
 
     def __init__(self, view: View) -> None:
-        self._of: dict[int, _Disk] = {}
+        self._of: dict[int, _Disk] = {}  # by node id; nodes that report the same `disk_id` share one object
         by_id: dict[str | int, _Disk] = {}
         for node, seen in view.nodes.items():
             if (report := seen.report).disk_size:
@@ -86,6 +88,7 @@ class Disks:
         disk = self._of[source]
         if self._of.get(target) in (None, disk):
             return False
+        # The target must keep the same lead over the source that `HEADROOM_WANTED` has over the threshold of 1.
         wanted = max(0, disk.headroom(disk.incoming - disk.outgoing)) + HEADROOM_WANTED - 1
         return self._headroom_with(target, added) >= wanted
 

@@ -1,4 +1,10 @@
-"""Plans leader placement. Leaders follow the preferred-leader hint, which moves only by these rules:
+"""Plans which replica should lead each partition, as the last part of a plan (planner.py).
+
+The catalog has a *hint* for each partition, its `preferred_leader`, to which the storage nodes hand leadership over.
+`situation.steady` lists, by node, the healthy partitions that are led as hinted; `unsteady` has the others. An
+*impaired* node reports a problem, such as a full disk. A `log_only` replica has no items, so it gets no hint.
+
+Hints move only by the rule that the setting `leaders` selects:
 
 - spread: the hint passes to the current leader if its node is silent or draining, or its replica is leaving. Hints also
   move between nodes whose leader counts differ too much.
@@ -38,6 +44,7 @@ def _gathered(situation: Situation) -> Iterator[PreferLeader]:
     hints.update({node: len(led) for node, led in situation.steady.items()})
     nodes.sort(key=lambda node: (-hints[node.id], node.name, node.id))
     rank = {node.id: number for number, node in enumerate(nodes)}
+    # Rank 0 is the node that should lead everything, so its steady partitions need no look.
     elsewhere = (each for node, led in situation.steady.items() if rank[node] for each in led)
     for partition in (*situation.unsteady, *elsewhere):
         able = [place for place in partition.wanted_voters if not place.log_only and place.node in rank]
@@ -54,7 +61,7 @@ def _awaits_hand_over(situation: Situation, partition: Partition) -> bool:
 
 
 def _weight(partition: Partition) -> int:
-    """A sealed partition's leader has next to no work."""
+    """Return how much the partition's leader counts: 1, or 0 once it has split and so has next to no work."""
     return int(partition.state is PartitionState.ACTIVE)
 
 
@@ -70,15 +77,19 @@ class _Spread:
         self._counts = Counter({node: len(led) for node, led in situation.steady.items()})
         self._at = defaultdict(list, {node: led.copy() for node, led in situation.steady.items()})
         """By node: the partitions that are led where they should be, and may yet move in this pass."""
-        self._moving = 0
+        self._moving = 0  # the leader moves under way or planned
 
     def steps(self) -> list[PreferLeader]:
+        """Return the hints to change: first those that name an ineligible replica, then those that even out counts.
+
+        An ineligible hint passes to the current leader. If that is ineligible too, the partition is *homeless*.
+        """
         steps, homeless = [], []
         for partition in self._situation.unsteady:
             hint, leader = _hint(partition), self._leader(partition)
             if hint is not None and self._may_lead(partition, hint):
                 self._counts[hint.node] += _weight(partition)
-                if leader not in (hint, None):
+                if leader not in (hint, None):  # a hand-over is pending
                     self._moving += 1
                 elif leader is not None and _weight(partition) and partition.split is None:
                     self._at[hint.node].append(partition)
@@ -129,7 +140,10 @@ class _Spread:
             yield PreferLeader(partition.id, place.replica)
 
     def _next_move(self) -> tuple[int, Partition, ReplicaPlace] | None:
-        """The next move, between the most imbalanced pair of nodes that allows one."""
+        """Return (source node, partition, new leader) for the most imbalanced pair of nodes that allows a move.
+
+        Only *settled* nodes, which have been up for a while, get leaders.
+        """
         usable = self._situation.healthy
         nodes = sorted(usable, key=lambda node: (self._counts[node], self._name(node), node))
         counts, settled = self._counts, self._situation.health.settled
@@ -147,7 +161,7 @@ class _Spread:
             ]
             if moves:
                 return min(moves, key=lambda move: (rank[move[2].node], move[1].id))
-            del self._at[most]
+            del self._at[most]  # none of them can move, so do not search them again in this pass
         return None
 
     def _name(self, node: int) -> str:

@@ -6,6 +6,16 @@ lost. Until the full replica votes, the silent one stays in the record and is re
 replica can then stand in for another lost voter. If only its own node is left for the full replica, it leaves first. No
 full replica is released until three others vote without it. A partition that an operator's order left with fewer gets
 new ones, one at a time.
+
+- A *full* replica stores the items. A *log replica* (`log_only`, a *stand-in*) only keeps the log and votes.
+- `partition.wanted_voters` are the catalog's replicas without the `leaving` ones, and `leader.voters` are the actual
+  voters. A replica that is wanted but does not vote yet is *joining*. Newer replicas have higher ids.
+- A *silent* node may return. After a few seconds it is `absent`, and also `coverable` if its zone has two spare nodes.
+  Later it is *lost*. A *draining* node is being emptied at an operator's request.
+- A `steady` partition has three full voters, the right leader and no change under way. A *frozen* one cannot change,
+  because its leader lacks the encryption keys to finish a split.
+
+planner.py calls `plan_members`. `choose` (situation.py) returns the candidate nodes for a new replica, best first.
 """
 
 from __future__ import annotations
@@ -27,6 +37,7 @@ REFUSALS_MAX = 2_000
 """After this many changes of one kind find no budget, a plan looks for no more of them."""
 
 URGENCY = (MembershipChange.REPLACE, MembershipChange.DRAIN, MembershipChange.ZONE)
+"""The reasons for a repair, most urgent first: a lost node, a draining node, and two voters in one zone."""
 
 
 @dataclass
@@ -45,7 +56,8 @@ class Budget:
     def of(cls, situation: Situation) -> Budget:
         """The configured limits minus the changes in progress.
 
-        One that waits for keys copies nothing, and may last. So does a log replica's partition that has no leader.
+        Two kinds of change do not count, because they copy nothing and may last long: one that waits for encryption
+        keys, and one of a partition that has a log replica and no leader.
         """
         under_way = [
             partition
@@ -106,8 +118,8 @@ def _is_stand_in(situation: Situation, partition: Partition) -> bool:
 
 def plan_members(situation: Situation, budget: Budget) -> Iterator[Step]:
     """The next steps of changes under way, then new changes, the most urgent first."""
-    idle: list[tuple[Partition, LeaderSeen]] = []
-    standing_in: list[tuple[Partition, LeaderSeen]] = []
+    idle: list[tuple[Partition, LeaderSeen]] = []  # no change is under way
+    standing_in: list[tuple[Partition, LeaderSeen]] = []  # a log replica votes, or has left to free its node
     for partition in situation.unsteady:
         leader = situation.settled_leader(partition)
         if leader is None or not _knows(partition, leader.voters):
@@ -125,7 +137,7 @@ def plan_members(situation: Situation, budget: Budget) -> Iterator[Step]:
         if (returned := _returned(situation, partition, leader)) is not None:
             yield ChangeLeaving(partition.id, _all_but(partition, returned))
             continue
-        if situation.awaits_return(partition):
+        if situation.awaits_return(partition):  # build no full replica yet, but replace a log replica that falls silent
             yield from _stand_in(situation, partition, [p for p in partition.wanted_voters if p.log_only], budget)
             continue
         if budget.rebuilds <= 0:
@@ -144,6 +156,7 @@ def _steady_ones_to_change(situation: Situation, change: MembershipChange) -> It
     nodes = holders(situation.topology) if change is not MembershipChange.ZONE else set()
     if change is MembershipChange.DRAIN:
         return _steady_ones_on(situation, nodes & situation.health.draining)
+    # What remains are the nodes that are lost, or no longer in the catalog.
     return _steady_ones_on(situation, nodes - (situation.topology.nodes.keys() - situation.health.lost))
 
 
@@ -197,10 +210,12 @@ def _is_in_vain(situation: Situation, partition: Partition, joining: ReplicaPlac
         return True  # it would hold a share of `rebuilds_at_once` for as long as its disk is full
     if joining.node in situation.health.hung and _has_other_node(situation, partition, joining):
         return True
+    # An id below all leaving ones is that of the original replica, which is rejoining after its node's return.
     if joining.node in situation.absent and (joining.log_only or joining.replica < min(partition.leaving, default=0)):
         return True  # nothing was copied to a log replica, or to one that had returned
     if not situation.is_draining(joining):
         return situation.is_lost(joining)
+    # On a draining node, keep only a full replica that replaces a log replica and has nowhere else to go.
     stand_ins = [place.replica for place in partition.replicas if place.log_only and place.replica in partition.leaving]
     return (
         situation.is_lost(joining)
@@ -227,7 +242,7 @@ def _returned(situation: Situation, partition: Partition, leader: LeaderSeen) ->
     back = partition.replaced
     if back is None:
         return None
-    # A node that only other nodes hear is never lost, so the wait for it would have no end.
+    # A node that only other nodes hear counts as back. It never becomes lost, so the wait for it would have no end.
     is_heard = back.node in situation.health.heard and situation.awaits_return(partition)
     if not (situation.is_usable(back) or is_heard):
         return None
@@ -261,7 +276,7 @@ def _stand_in(
         return
     nodes = choose(situation, partition, (silent.replica,), budget.planned)
     spare = [node for node in nodes if situation.topology.nodes[node].zone == silent.zone]
-    if len(spare) >= 2:
+    if len(spare) >= 2:  # the best node is kept for the full replica that may follow
         leaving = (*partition.leaving, silent.replica)
         step = AddReplica(partition.id, spare[1], leaving, MembershipChange.REPLACE, log_only=True)
         budget.take(step, full_on=spare[0])

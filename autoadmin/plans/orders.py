@@ -2,6 +2,12 @@
 
 This covers replicas that left the membership, membership versions, completed drop orders, and memberships that
 auto-admin forgot when it lost its state.
+
+A partition's *record* in the catalog has the wanted replicas, of which those in `leaving` are being replaced. Its
+leader reports the actual Raft membership, with a `version`; a *settled* leader is not in the middle of changing it. A
+leaving replica that is no member any more is *released*: it gets a *drop order* (in `dropping`), which tells its node
+to delete it. A *full* replica stores items, while a *log replica* only votes. Only `unsteady` partitions can differ
+from their record. planner.py collects the steps that this module returns.
 """
 
 from __future__ import annotations
@@ -59,6 +65,7 @@ def _released(partition: Partition, leader: LeaderSeen) -> tuple[int, ...]:
     A full replica is kept, at least as a spare copy, until the partition has enough other full voters.
     """
     full = [place for place in partition.replicas if place.replica in leader.voters and not place.log_only]
+    # A partition that `has_vacated` wants two voters only until its third is rebuilt, so it still needs all three.
     enough = len(full) >= (VOTERS if has_vacated(partition) else min(VOTERS, len(partition.wanted_voters)))
     return tuple(
         place.replica
@@ -71,10 +78,10 @@ def _released(partition: Partition, leader: LeaderSeen) -> tuple[int, ...]:
 
 
 def _is_done(partition: Partition, leader: LeaderSeen) -> bool:
-    """Whether no replica is joining and no replica with a drop order is a member.
+    """Return whether the record may take the leader's version: no replica joins, and no member has a drop order.
 
-    While a log replica stands in for one that may return, versions matter only to drop orders: the full replica may
-    need the very node that must first drop another one.
+    If a replica is still leaving, as while a log replica stands in for it, that is done only if there are drop orders.
+    Those cannot wait for the end of the repair, which may need the very node that must first drop a replica.
     """
     members = {*leader.voters, *leader.learners}
     wanted = {place.replica for place in partition.wanted_voters}

@@ -3,6 +3,9 @@
 Auto-admin's leader compares the desired state, the catalog's `topology`, with the observed one, the `view` built from
 the storage nodes' reports. Its loop (autoadmin/executor.py) calls `plan_repairs` and `plan_tables`, and commits the
 actions that they return. `initial_partitions` and `place_tables` run when a table or global index is created.
+
+A *drop order* tells a node to delete a replica. A *lazy* partition, used only in a single-process cluster, has no
+followers yet. Leaders are either *spread* over the nodes or *gathered* on one. `topology.at` is the catalog's version.
 """
 
 from __future__ import annotations
@@ -156,10 +159,11 @@ def _dropped_replicas(topology: Topology, view: View) -> frozenset[int]:
 def initial_partitions(topology: Topology, settings: AutoAdminSettings, table: Table, index: Index | None) -> int:
     """Return how many partitions a new table gets, or its global index `index` if one is given.
 
-    The setting `partitions_per_table_max` bounds only what the throughput adds to the count for zero throughput.
+    The count follows the throughput, up to the setting `partitions_per_table_max`. But it is never below `minimum`, the
+    count for zero throughput, even if that exceeds the setting.
     """
     if table.internal and settings.leaders == "gathered":
-        return 1  # more partitions of the ledger would add log entries, but no cores
+        return 1  # one node would lead them all, so more partitions would add log entries but use no more cores
     is_throttled = policy_of(topology).applies_to(table)
     on_demand = settings.partitions_per_throttled_table if is_throttled else settings.partitions_per_table
     minimum, count = (

@@ -5,7 +5,11 @@ values are cached, because each takes a pass over all partitions or nodes.
 
 The catalog has the *wanted* membership of a partition, and its leader reports the actual one, which is *joint* while
 Raft moves from one set of voters to another. A *log replica* keeps the log and votes, but has no store. A *sealed*
-partition has split, and keeps only its changes. A *drop order* asks a node to delete its replica.
+partition has split, and keeps only its changes. A *drop order* asks a node to delete its replica. A *lazy*
+partition, used only in a single-process cluster, has no followers yet.
+
+A *lost* node has been away for so long that its replicas are rebuilt. A *draining* one is being emptied by an operator.
+A *usable* one is live and neither of those. An *impaired* one reports a problem, such as a full disk.
 """
 
 from __future__ import annotations

@@ -1,4 +1,9 @@
-"""Counts partitions and nodes by health. Pure."""
+"""Counts partitions and nodes by health, for auto-admin's metrics. Pure.
+
+A partition's *wanted* voters are its replicas without those that are `leaving`. A *log replica* (`log_only`) votes in
+place of an absent replica, but stores no items. A node is *silent* if nobody hears it, *lost* once its replicas are
+rebuilt elsewhere, *draining* while an operator has it emptied, and *filling* if its disk is nearly full.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,9 @@
-"""Auto-admin's view of the storage nodes, built from their latest reports."""
+"""Auto-admin's view of the storage nodes, built from their latest reports.
+
+Each node keeps a stream, its *session*, to auto-admin's leader, and reports on it about once a second. The first report
+lists all its replicas. A later one may be `partial`, with only the replicas that have changed or are `gone`, or
+`unchanged`, which is just a sign of life. The planners compare this observed state with the catalog.
+"""
 
 from __future__ import annotations
 
@@ -44,7 +49,7 @@ class NodeSeen:
 
     report: node_pb2.Report
     """The last report with changes. It may be partial: see `whole_report`."""
-    at: float
+    at: float  # when the last report of any kind arrived
     dropped: frozenset[int] = frozenset()
     since: float = 0.0
     leads: Mapping[int, LeaderSeen] = field(default_factory=dict)
@@ -70,7 +75,7 @@ class NodeSeen:
         return whole
 
     def with_remote_progress(self, report: node_pb2.Report, now: float) -> NodeSeen:
-        """Merge a partial report. The cost depends mostly on the number of changes."""
+        """Return this state with the report's replicas merged in. The cost depends mostly on the number of changes."""
         new = {replica.partition: replica for replica in report.replicas}
         touched = {*new, *report.gone}
         replicas, leads = {**self.replicas, **new}, dict(self.leads)
@@ -115,7 +120,7 @@ class View:
         known = self.nodes.get(node)
         if report.unchanged:
             return self if known is None else self._with(node, known, report, now)
-        if not report.partial:
+        if not report.partial:  # start from no replicas, but keep the session's start and the peak sizes
             since, sizes = (now, {}) if known is None else (known.since, known.sizes)
             known = NodeSeen(report, now, since=since, sizes=sizes)
         elif known is None:
@@ -127,6 +132,7 @@ class View:
         seen = replace(seen, at=now, cpu_busy=report.cpu_busy, cpu_spare=report.cpu_spare)
         since = now if self.since is None or now - self.last_report_at > DEAF_SECONDS else self.since
         heard = {**self.heard, **dict.fromkeys(report.heard_nodes, now), node: now}
+        # If the node's catalog has gone back, `newest_copy` may have been its old version, and is computed anew.
         others = self.without(node) if seen.catalog_at < self.nodes.get(node, seen).catalog_at else self
         return View({**self.nodes, node: seen}, heard, since, now, max(others.newest_copy, seen.catalog_at))
 

@@ -1,4 +1,12 @@
-"""Finds the cut that divides a partition's load, or the reason why there is none. Pure."""
+"""Finds the cut that divides a partition's load, or the reason why there is none. Pure.
+
+triggers.py asks this for each hot partition. A *cut* is the row key at which the right child of a split begins. A row
+key starts with the hash of its partition key, and the items with one hash form a *collection*. So a cut of exactly
+`HASH_SIZE` bytes lies between collections. With `whole_collections`, for tables with local indexes, only those count.
+
+`Load` has (key, share of the load) pairs: `histogram` in key order, and `items` and `collections` hottest first. Its
+`rising` is the share of the hottest collection's writes that go above all its earlier sort keys.
+"""
 
 from __future__ import annotations
 
@@ -26,14 +34,14 @@ def heat_cut(load: Load, keys: KeyRange, *, whole_collections: bool) -> bytes | 
 
 
 def _cuts(load: Load, whole_collections: bool) -> Iterator[tuple[float, bytes]]:
-    """Each possible cut, after the share of its lighter side."""
-    rising = load.collections[0][0] if load.collections and load.rising >= RISING_SHARE else None
+    """Yield (the share of the lighter side, the cut) for each allowed cut between two bins of the histogram."""
+    rising_collection = load.collections[0][0] if load.collections and load.rising >= RISING_SHARE else None
     below = 0.0
     for (previous, share), (key, _) in pairwise(load.histogram):
         below += share
         if not previous.startswith(collection := key[:HASH_SIZE]):
             yield min(below, 1 - below), collection
-        elif not whole_collections and collection != rising:
+        elif not whole_collections and collection != rising_collection:
             yield min(below, 1 - below), key
 
 
@@ -42,6 +50,7 @@ def why_no_cut(load: Load, *, whole_collections: bool) -> str:
     if not load.items or not load.collections:
         return ""
     (item, item_share), (collection, share) = load.items[0], load.collections[0]
+    # Blame the item if it dominates, or if nothing forbids a cut inside the collection.
     if item_share > share / 2 or not (whole_collections or load.rising >= RISING_SHARE):
         return f"one item (key hash {item[:HASH_SIZE].hex()}) has {item_share:.0%} of the load"
     reason = "local indexes keep its items together" if whole_collections else "its sort keys only rise"

@@ -1,4 +1,9 @@
-"""Orders splits. An order names two new partition ids in the parent's record, and comes with a job. Pure."""
+"""Orders splits. An order names two new partition ids in the parent's record, and comes with a job. Pure.
+
+The functions return a catalog change, which service.py commits. Storage nodes see the order in the catalog and carry it
+out, and the *job* is the record that shows its progress. A *cut* is the row key at which the right child begins. Row
+keys start with the hash of the partition key, so a cut longer than `HASH_SIZE` divides one partition key's items.
+"""
 
 from __future__ import annotations
 
@@ -21,7 +26,7 @@ from trizone.dynamo.keys import HASH_SIZE
 
 
 class WantedSplit(NamedTuple):
-    """With an empty `cut`, the partition's leader cuts at the median of its bytes."""
+    """A split to order. With an empty `cut`, the partition's leader cuts at the median of its bytes."""
 
     partition: Partition
     cause: SplitCause
@@ -33,6 +38,8 @@ def with_split_orders(catalog: Catalog, wanted: Sequence[WantedSplit], now: floa
     """The change that orders these splits of different partitions. `now` is wall-clock time."""
     if not wanted:
         return None
+    # `left` is the left child's id. Each split reserves `SPLIT_IDS` consecutive ids for both children and their
+    # replicas, so the range must be unused by both counters.
     topology, left = catalog.topology, max(catalog.counters.partition, catalog.counters.replica)
     parents, jobs = [], {}
     for partition, cause, cut, job_id in wanted:
@@ -63,6 +70,10 @@ def with_requested_split(
 
 
 def _requested_partition(topology: Topology, view: View, request: admin_pb2.SplitRequest) -> Partition:
+    """Return the partition to split. A `request.partition` of 0 allows any of the table's. Raises ApiError.
+
+    It is the one that contains the cut or, without a cut, the largest one that is not splitting yet.
+    """
     table = topology.live_table(request.table)
     if table is None:
         raise validation("The table was deleted")

@@ -1,5 +1,10 @@
 """Records what replicas report about splits: progress, seals, and sealed partitions that can be dropped. Pure.
 
+An *order* (`partition.split`) asks the storage nodes to split a partition, and a *job* record shows its progress. The
+left child's id identifies the order. The split takes effect with the *seal*, an entry in the parent's log. A sealed
+parent keeps only its past changes, until nothing reads them. In a replica's report, `split` is the progress, with the
+order as `split.split`, and `sealed_at` is 0 until the seal. service.py commits the changes computed here.
+
 The parent's log decides whether a split happened. A reported seal is therefore recorded even without an order.
 """
 
@@ -58,6 +63,10 @@ def with_seals(catalog: Catalog, situation: Situation, now: float) -> CatalogCha
 def _children(
     parent: Partition, seal: node_pb2.SplitReport, situation: Situation, leaders: Counter[int]
 ) -> Iterator[Partition]:
+    """Yield the records of both children, and add the additional leader to `leaders`, the counts by node.
+
+    Each of the seal's `members` is a node of the parent, with the replica ids `left` and `right` for the children.
+    """
     known = {**situation.topology.former_nodes, **situation.topology.nodes}
     zones = {node.id: node.zone for node in known.values()}
     nodes = _leader_nodes(parent, seal, situation, leaders)
@@ -75,7 +84,11 @@ def _children(
 def _leader_nodes(
     parent: Partition, seal: node_pb2.SplitReport, situation: Situation, leaders: Counter[int]
 ) -> tuple[int, int]:
-    """The left child stays with the parent's leader. With spread leaders, the right one goes to the idlest other."""
+    """Return the nodes that should lead the left and the right child; 0 for no preference.
+
+    The left child stays with the parent's leader. Unless the setting is to gather all leaders on one node, the right
+    child goes to the idlest other node.
+    """
     hint = parent.replica(parent.preferred_leader)
     first = hint.node if hint else 0
     usable = situation.healthy - {first}
@@ -108,7 +121,7 @@ def _progressed(
     if leader is not None and (leader.split.split.left != detail.left or leader.split.sealed_at):
         return job  # the leader has not seen the order yet, or `with_seals` ends the job
     report = node_pb2.SplitReport(obstacle="The partition has no leader.") if leader is None else leader.split
-    since = (detail.blocked_since or now) if report.obstacle else 0.0
+    since = (detail.blocked_since or now) if report.obstacle else 0.0  # 0: not blocked
     if report.impossible or (since and now - since >= timeout_s):
         return job.ended_as("FAILED", now, report.obstacle)
     if report.total:

@@ -1,4 +1,11 @@
-"""Connects the split rules to the catalog, the nodes' reports and the operator's requests."""
+"""Connects the split rules to the catalog, the nodes' reports and the operator's requests.
+
+A split goes through these stages, each a catalog change that a task of `SplitControl` computes:
+
+1. An *order* in the partition's record asks its storage nodes to split it. A job record shows the progress.
+2. The nodes report the *seal*, the log entry with which the split takes effect. The catalog then gets the children.
+3. The sealed parent is *retired*, that is, dropped, once nothing reads its past changes.
+"""
 
 from __future__ import annotations
 
@@ -81,7 +88,11 @@ class SplitControl:
         return with_seals(catalog, self._control.situation(), self._clock.wall())
 
     def _ordered_seals(self, catalog: Catalog) -> CatalogChange | None:
-        """Retries what `heard` could not commit. A seal without an order waits for the node's next full report."""
+        """Record the seals that `run` failed to commit.
+
+        That scans all partitions, so it is done only while some split is ordered. A seal whose order was withdrawn
+        otherwise waits for the node's next full report.
+        """
         return self._seals(catalog) if where(catalog.topology.partitions, Partition.has_split_order) else None
 
     def _progress(self, catalog: Catalog) -> CatalogChange | None:
@@ -91,9 +102,10 @@ class SplitControl:
         return without_retired_parents(catalog, self._control.view)
 
     def _limit(self, catalog: Catalog) -> CatalogChange | None:
+        """Publish the limit on a table's partitions, so that no new warm throughput waits for splits beyond it."""
         summary, limit = split_summary(catalog.topology), self._settings.partitions_per_table_max
         if not self._settings.splits_at_once:
-            limit = 0  # no warm throughput waits for a split
+            limit = 0  # automatic splits are off
         if summary.partitions_per_table_max == limit or not catalog.topology.enabled(Feature.SPLITS):
             return None
         return with_records(catalog, SUMMARIES, {SUMMARY_ID: replace(summary, partitions_per_table_max=limit)})
@@ -106,7 +118,7 @@ class SplitControl:
         for partition, why in self.triggers.unsplittable.items():
             if partition not in reported:
                 _log.warning("partition %d is hot and does not split: %s", partition, why)
-        if not wanted or not self._control.has_room():
+        if not wanted or not self._control.has_room():  # the catalog has a size limit
             return None
         for each in wanted:
             _log.info("partition %d splits, cause: %s", each.partition.id, each.cause)

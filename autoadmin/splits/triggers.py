@@ -1,4 +1,13 @@
-"""Decides which partitions split by size, by load and for a table's throughput. It keeps timers, and does no I/O."""
+"""Decides which partitions split by size, by load and for a table's throughput. It keeps timers, and does no I/O.
+
+service.py calls `wanted` periodically, and writes an *order* for each result into the catalog (`partition.split`). A
+*cut* is the row key at which the partition is divided. The causes are:
+
+- "heat": a partition of a throttled table is near its limit of capacity units.
+- "cpu": a partition of an unthrottled table dominates a busy node, and another node has CPU to spare.
+- "size": it has reached `partition_bytes`.
+- "throughput": its table's configured throughput needs more partitions.
+"""
 
 from __future__ import annotations
 
@@ -35,7 +44,7 @@ class SplitTriggers:
 
     def __init__(self, settings: AutoAdminSettings) -> None:
         self._settings = settings
-        self._hot: dict[int, tuple[float, float]] = {}  # since when, and when last
+        self._hot: dict[int, tuple[float, float]] = {}  # by partition id: when it was first and last seen hot
         self._ordered_at: dict[int, float] = {}  # when a partition last had an order
         self.unsplittable: dict[int, str] = {}
         """Why a hot partition does not split."""
@@ -58,7 +67,7 @@ class SplitTriggers:
             count = len(topology.partitions_of(partition.table)) + pending[partition.table]
             allowed = wanted.cause == "size" or count < settings.partitions_per_table_max
             table = topology.live_table(partition.table)
-            if not allowed or table is None or table.internal == JOURNALS:
+            if not allowed or table is None or table.internal == JOURNALS:  # its atomic writes need one partition
                 continue
             if partition.id not in chosen and self._is_ready(situation, partition):
                 chosen[partition.id] = wanted
@@ -71,7 +80,11 @@ class SplitTriggers:
         self._ordered_at.update((partition.id, now) for partition in partitions)
 
     def _is_ready(self, situation: Situation, partition: Partition) -> bool:
-        """Repairs and moves go first. A silent replica that is no member would have no part in the children."""
+        """Return whether the partition has a leader, no recent order, and no repair or move in progress.
+
+        It also waits for an absent replica that may return, which would otherwise have no part in the children. A lazy
+        partition, which opens only at its first request, need not have reported a leader.
+        """
         led = partition.is_lazy() or situation.seen.leader_report(partition) is not None
         is_changing = situation.is_under_way(partition) or situation.awaits_return(partition)
         return led and partition.id not in self._ordered_at and not is_changing
@@ -135,7 +148,10 @@ def _hot_partitions(
 
 
 def _is_near_limit(topology: Topology, partition: Partition, rate: Load) -> bool:
-    """Demand above the table's own limit does not count, because more partitions would not serve it."""
+    """Return whether the partition's reads or writes reach `HOT_UTILIZATION` of a partition's limit.
+
+    Demand above the table's own limit does not count, because more partitions would not serve it.
+    """
     policy, table = policy_of(topology), topology.tables[partition.table].table
     base = topology.table(table.index_of) or table
     index = next((each for each in base.global_indexes if each.table == table.id), None)
@@ -153,7 +169,7 @@ def _has_spare_node(situation: Situation, partition: Partition, leader: int) -> 
 
 
 def _by_throughput(topology: Topology) -> Iterator[WantedSplit]:
-    """Halves the widest ranges, one generation at a time."""
+    """Yield splits that halve the widest hash ranges of each table or global index that has too few partitions."""
     for table in (record.table for record in topology.tables.values() if record.table.name):
         for index in (None, *table.global_indexes):
             if not (missing := partitions_missing(topology, table, index)):
@@ -162,6 +178,8 @@ def _by_throughput(topology: Topology) -> Iterator[WantedSplit]:
                 topology.partitions_of(index.table if index else table.id), key=hash_width, reverse=True
             )
             idle = [partition for partition in partitions if partition.split is None]
+            # Splits under way count towards the missing ones. Only ranges above 2/3 of the widest split, so that no
+            # child splits again before the wider partitions have.
             for partition in idle[: max(0, missing - (len(partitions) - len(idle)))]:
                 if 3 * (width := hash_width(partition)) > 2 * hash_width(partitions[0]):
                     middle = int.from_bytes(partition.keys.first_hash) + width // 2
