@@ -1,4 +1,8 @@
-"""Checks that a partition owns every key of a request."""
+"""Checks that a partition owns every key of a request.
+
+A router with an outdated catalog may send a request to a partition that has split. `serving/refusals.py` runs this
+check before a request is served, and the *refusal* makes the router retry elsewhere.
+"""
 
 from __future__ import annotations
 
@@ -11,9 +15,10 @@ _Refusal = common_pb2.Refusal
 
 
 def range_refusal(request: storage_pb2.Request, keys: KeyRange, split: Split | None) -> common_pb2.Refusal | None:
-    """The refusal of a request that needs a key outside `keys`, or None. It applies to the whole request.
+    """Return a refusal of the whole request if it needs a key outside `keys`, and otherwise None.
 
-    `split` is the committed split of a sealed partition, which owns no key and serves only its changes.
+    `split` is set if the partition has split. It then owns no key, and serves only reads of its past changes, such as
+    stream records. The refusal of any other request names the two children.
     """
     kind = kind_of(request)
     operation = getattr(request, kind.field)

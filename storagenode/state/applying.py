@@ -4,6 +4,11 @@
 item's new bytes. What follows from them is derived here: local index entries, expiry rows, change rows and counts.
 
 The result depends only on the entries and the store, so all replicas compute the same state.
+
+A *change row* holds an item before and after a write. It is kept until all *readers* (global indexes, streams, other
+regions and the archive) have passed it; `readers.follows` says whether any of them wants new changes. A *stamp* is a
+hybrid logical timestamp, and a *mark* is a transaction's lock on an item. A partition is *sealed* once it has split.
+An *operation id* identifies a write across retries, and a *tagged id* identifies its first attempt.
 """
 
 from __future__ import annotations
@@ -195,7 +200,7 @@ class WriteBatchBuilder:
                 return 0
 
     def _add_block(self, command: BlockCommand, position: int) -> None:
-        """Add a block's rows: all at once, unless other rows follow from them."""
+        """Add a block of sorted rows from a bulk load: all at once, unless other rows must be derived from each."""
         save_fence(command, self.batch)
         if self.readers.follows or self.local is not None or self.expiry is not None or self._is_global:
             for key, stored, old_size in zip(command.keys, command.stored, command.old_sizes, strict=True):
@@ -208,6 +213,7 @@ class WriteBatchBuilder:
         self._stamp = max(self._stamp, command.stamp)
 
     def _add_clock_command(self, command: RewindCommand | FloorCommand, position: int) -> None:
+        """Record the highest stamp of a deleted tombstone (FLOOR), or set back a clock that ran ahead (REWIND)."""
         if isinstance(command, FloorCommand):
             self.history = saved(replace(self.history, floor=max(self.history.floor, command.stamp)), self.batch)
             return
@@ -246,7 +252,7 @@ class WriteBatchBuilder:
                 self._stamp = max(self._stamp, command.clock)
                 for row in command.rows:
                     self._write(row.key, row.stored, row.old_size, position, command.clock)
-                if command.position:
+                if command.position:  # 0 for rows that come from a comparison of regions, not from a source's log
                     self.regional[command.source] = command.position
                     save_taken(self.batch, command.source, command.position)
             case TombstonesCommand():
@@ -302,6 +308,7 @@ class WriteBatchBuilder:
         passed, rows = self.readers.passed if self.readers else inf, self.batch.changes
         for position, encode in self._changes:
             if position > passed:
+                # Each of `rows` is (position, number within that entry, encoded change).
                 number_in_entry = rows[-1][1] + 1 if rows and rows[-1][0] == position else 0
                 rows.append((position, number_in_entry, encode()))
         self.batch.passed_changes = len(self._changes) - len(rows)
@@ -333,7 +340,9 @@ class WriteBatchBuilder:
         that region's stamp: it is this partition's clock when it accepted the write.
         """
         flags, size, stamp = codec.summary_of(written)
-        if not local_stamp:
+        # Between regions, the higher stamp wins. `has_stamps_ahead` records that some item may have a stamp above this
+        # partition's clock. A local write must then be stamped above the item that it replaces, or it would lose to it.
+        if not local_stamp:  # a write of this region
             if stamp > self._stamp:
                 self._stamp = stamp
             if self._is_global and self.history.has_stamps_ahead:

@@ -1,5 +1,8 @@
 """Decides blocks of sorted rows on the leader of a partition that is being filled.
 
+A bulk load sends many rows in one request, a *block*. Its *source* is the base table's partition that backfills a
+global index, or 0 for the job that fills a table. `PartitionMachine.decide` passes each block on to `BlockWrites`.
+
 A block may arrive twice, or long after its sender was replaced. So each source has a *fence* here, the highest number
 that a block of it has carried, and a block with a lower one is refused. Blocks with the same fence have distinct keys,
 so their order does not matter. Fences are named rows, which the children of a split inherit.
@@ -33,7 +36,7 @@ _FENCED: Final = storage_pb2.WriteReply(is_fenced=True)
 
 
 class BlockWrites:
-    """The fence of each source, applied and in flight."""
+    """Turns blocks into log entries. Tracks each source's fence, also in entries that are *in flight* (not applied)."""
 
     def __init__(self, store: StoreRows, items: Items) -> None:
         self._store = store
@@ -44,17 +47,19 @@ class BlockWrites:
         """Evaluate a block for the entry at `position`. Raises CorruptItem and StoreBroken."""
         raised_at, fence = self._in_flight.get(block.source) or (0, self._applied_fence(block.source))
         if block.fence < fence:
-            return Answer(_FENCED, raised_at)
+            return Answer(_FENCED, raised_at)  # sent once the entry that raised the fence is committed; 0: at once
+        # A block without a first key has no rows, and only raises the fence.
         command = self._stage(block, wall_ms, position) if block.first_key else BlockCommand(block.source, block.fence)
         self._in_flight.put(block.source, position, block.fence)
         return Propose(encode_block(command), _STORED)
 
     def _stage(self, block: storage_pb2.Block, wall_ms: int, position: int) -> BlockCommand:
         """Put the block's rows in flight, and return its command."""
-        items, rows = self._items, decode_rows(block.rows)
+        items, rows = self._items, decode_rows(block.rows)  # each is (key, size, JSON body)
         keys, sizes = [row[0] for row in rows], [row[1] for row in rows]
         old_sizes = self._old_sizes(keys)
         stamp = items.clock.next_stamp(wall_ms)
+        # An item's header is (flags, origin region, size, stamp, position).
         stored = [codec.encode(key, body, (0, 0, size, stamp, position)) for key, size, body in rows]
         items.put_rows_in_flight(keys, stored, position)
         if block.source:  # a backfill consumes the index's capacity, and a table's job consumes none
@@ -80,8 +85,9 @@ class BlockWrites:
         read_bytes = 0
         with closing(self._store.scan(keys[0], next_key(keys[-1]))) as found:
             for key, stored in found:
-                sizes[key] = codec.opened(key, stored)[0]
+                sizes[key] = codec.opened(key, stored)[0]  # verifies the row, and returns (size, body)
                 read_bytes += len(stored)
+                # `bisect` counts the wanted keys that the scan has passed so far.
                 if len(sizes) > RANGE_ROWS_PER_KEY * bisect(keys, key) + RANGE_ROWS_SPARE or read_bytes > RANGE_BYTES:
                     return None
         return sizes

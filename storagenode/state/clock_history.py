@@ -3,12 +3,15 @@
 A partition's clock dates its changes, tokens and operation ids. If it is far ahead of the region's time, a REWIND entry
 sets it back. Stored items keep their stamps, so in a global table a write is then stamped above the one it replaces.
 
+A *stamp* is a write's hybrid logical timestamp; between regions, the higher one wins. A *tombstone* keeps the stamp of
+a deleted item.
+
 Layout, little endian, after one byte of format version and one byte of command (`commands`):
 
 * REWIND: the time that the clock is set to, in milliseconds (8).
 * FLOOR: a stamp (8). It precedes the entry that deletes tombstones up to this stamp.
 
-The named row "clock" holds `ClockHistory` in MessagePack. Only `Feature.AGREED_TIME` lets it come into being.
+The named row "clock" holds `ClockHistory` in MessagePack. It is not written before `Feature.AGREED_TIME` is enabled.
 """
 
 from __future__ import annotations
@@ -67,10 +70,11 @@ class ClockHistory(msgspec.Struct, frozen=True):
         return ClockHistory((*self.rewinds, rewind)[-REWINDS_MAX:], True, self.floor)
 
     def ages_from(self, position: int, time_ms: int, now_ms: int) -> int:
-        """Return the time from which something ages that the entry at `position` dated `time_ms`.
+        """Correct `time_ms`, the clock's time at the entry at `position`, for rewinds. Expiry counts from the result.
 
-        While the time that a rewind left lies in the future, all before it is at least as old as the rewind. Once that
-        time has come, the rewind itself may have been the error, so nothing after it counts as older than that time.
+        While a rewind's `from_ms` is still in the future, the clock was wrong before it. Earlier entries are then dated
+        no later than its `to_ms`, or they would expire too late. Once `from_ms` has come, the rewind itself may have
+        been the error. Later entries are then dated no earlier than `from_ms`, or they could expire too soon.
         Either way, the result never falls as positions rise.
         """
         earliest_ms = 0

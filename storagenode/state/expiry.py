@@ -1,7 +1,11 @@
 """The expiry index of a partition: its items in order of the time at which they expire. Part of the applied state.
 
 Each time-to-live setting has its own generation of rows, named by the position of its schema entry. Writes maintain
-their own rows. The leader's EXPIRY entries backfill existing items and delete earlier generations.
+their own rows. The leader's EXPIRY entries backfill existing items and delete earlier generations. The index is
+*filled* once every item has its row, and *purged* once the earlier generations are gone.
+
+`upkeep/ttl.py` proposes the entries from `next_step`, and deletes the items that `due` finds. `applying.py` calls
+`moved`, `apply` and `with_schema`. A state of None means that there is no time to live, and no row left of one.
 
 Layout of an EXPIRY entry, little endian, after one byte of format version and one byte of command (`commands`):
 generation (8), whether all items have their rows (1), whether all earlier rows are gone (1), length of the last row key
@@ -60,7 +64,9 @@ class Expiry:
     filled: bool = False
     purged: bool = False
     through: bytes = b""
+    """The last row key that the backfill has scanned."""
     needle: bytes = field(init=False, compare=False)
+    """The attribute's name as JSON. An item that lacks these bytes need not be parsed."""
 
     def __post_init__(self) -> None:
         object.__setattr__(self, "needle", needle_of(self.attribute))
@@ -81,7 +87,7 @@ class Expiry:
             batch.rows[layout.expiry_key(self.generation, new, key)] = b""
 
     def apply(self, command: ExpiryCommand, batch: WriteBatch, stored: Callable[[bytes], bytes]) -> Expiry | None:
-        """After an EXPIRY entry; `stored` gives an item's stored bytes, empty if there is none."""
+        """Apply an EXPIRY entry and return the new state. `stored` gives an item's bytes, empty if there is none."""
         if command.generation != self.generation:
             return self
         for key in command.keys:
@@ -92,6 +98,7 @@ class Expiry:
 
     def due(self, store: StoreRows, now: int, after: bytes, count: int) -> list[bytes]:
         """The store keys of the next index rows that have expired at `now`, starting past `after` if given."""
+        # As in DynamoDB, an expiry time more than five years ago is ignored.
         low = after + b"\0" if after else layout.expiry_key(self.generation, max(0, now - PAST_SECONDS_MAX), b"")
         with closing(store.rows(low, layout.expiry_key(self.generation, now, b""))) as rows:
             return [key for key, _ in islice(rows, count)]
@@ -118,6 +125,7 @@ def with_schema(expiry: Expiry | None, table: Table, position: int, batch: Write
     """The state after the schema entry at `position`. `first`: this is the partition's first schema."""
     if table.ttl_attribute == ("" if expiry is None else expiry.attribute):
         return expiry
+    # Neither a new partition, which has no items, nor a disabled time to live needs a backfill.
     return _saved(
         Expiry(table.ttl_attribute, position, filled=first or not table.ttl_attribute, purged=expiry is None), batch
     )
@@ -163,6 +171,7 @@ def row_keys(rows: Sequence[bytes]) -> list[bytes]:
 
 
 def _saved(expiry: Expiry, batch: WriteBatch) -> Expiry | None:
+    """Add the state to the batch and return it; or delete it once a disabled time to live has no rows left."""
     if not expiry.attribute and expiry.is_whole:
         batch.meta[_NAME] = None
         return None

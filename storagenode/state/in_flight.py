@@ -1,4 +1,8 @@
-"""The leader's record of changes that are proposed and not yet applied."""
+"""The leader's record of changes that are proposed and not yet applied.
+
+A Raft leader evaluates the next write before earlier log entries have reached its store. It therefore looks in these
+maps first, and only then in the store. A *position* is an entry's index in the log.
+"""
 
 from __future__ import annotations
 
@@ -42,7 +46,7 @@ class InFlightMaps:
 
     def applied_to(self, position: int) -> None:
         """Drop the changes of entries up to `position`."""
-        for changes in filter(None, self._maps):
+        for changes in filter(None, self._maps):  # skips the empty maps
             changes.applied_to(position)
 
     def abandon(self) -> None:

@@ -3,6 +3,10 @@
 Each row belongs to one item of one source partition, so sources never conflict. A source sends changes in position
 order and waits for each acknowledgement (`index_feed`). A change at or below the source's last accepted position is
 therefore a duplicate.
+
+Two logs are involved: the positions in a request or command are those of the source's log, while the `position` given
+to `decide` is in this partition's own. The leader calls `decide`, after which the rows are *in flight*. When their
+entry is committed, every replica calls `add_rows`, and then `applied`.
 """
 
 from __future__ import annotations
@@ -43,13 +47,13 @@ class IndexRows:
 
     def decide(self, write: storage_pb2.IndexWrite, position: int) -> Propose | Answer:
         """Evaluate a source's rows for the entry at `position`."""
-        after, seen = self._in_flight.get(write.source) or (0, self.taken(write.source))
-        if write.position <= seen:
-            return Answer(DONE, after)
+        depends_on, accepted = self._in_flight.get(write.source) or (0, self.taken(write.source))
+        if write.position <= accepted:
+            return Answer(DONE, depends_on)  # sent once our entry with these rows is committed; 0: it already is
         rows, items = [], self._items
         for row in write.rows[:]:
-            if row.position > seen:
-                key, stored = row.key, row.stored
+            if row.position > accepted:
+                key, stored = row.key, row.stored  # empty bytes delete the row
                 old_size = items.current(key)[0].size
                 rows.append(IndexRowWrite(key, stored, old_size))
                 items.put_row_in_flight(key, stored or None, position)

@@ -2,6 +2,10 @@
 
 Both derive the index entries from the old and new item, so the log does not contain them. A table has its local indexes
 from its first log entry on.
+
+The leader also uses `IndexEntries` for global and vector indexes, but only to compute what a write costs in them. An
+*item collection* is all items with one partition key, plus their local index entries. Its size is kept under the hash
+of that key, with which every row key begins.
 """
 
 from __future__ import annotations
@@ -21,7 +25,7 @@ from trizone.storagenode.storage.store import IndexCount, StoreRows, WriteBatch
 
 
 class Indexed(NamedTuple):
-    """An item, or its absence, with its entry in each local index."""
+    """An item, or its absence, with its entry in each index: None where it has none."""
 
     entries: tuple[IndexEntry | None, ...]
     size: int
@@ -50,7 +54,7 @@ class IndexEntries:
         return self._absent if stored is None else self.of(key, codec.body_of(stored), codec.size_of(stored))
 
     def row_costs(self, before: Indexed, after: Indexed) -> IndexRowCosts:
-        """The rows that a write changes in global indexes. Their units add up to `write_units`."""
+        """Return (index's table id, row key, units) of each changed global index row. They add up to `write_units`."""
         rows = []
         for table, old, new in zip(self._tables, before.entries, after.entries, strict=True):
             if old is None or new is None or old.key != new.key:
@@ -85,7 +89,8 @@ class LocalIndexes(IndexEntries):
         hash_ = key[:HASH_SIZE]
         size = batch.collections.get(hash_)
         batch.collections[hash_] = (store.collection_size(hash_) if size is None else size) + after.size - before.size
-        counts = counts or (IndexCount(),) * len(self._projections)
+        counts = counts or (IndexCount(),) * len(self._projections)  # empty before the first write
+        # Local indexes are numbered from 1, since 0 stands for the table.
         changes = enumerate(zip(counts, before.entries, after.entries, strict=True), 1)
         return tuple([_move(batch, number, *change) for number, change in changes])
 
@@ -111,7 +116,7 @@ def write_units(before: Indexed, after: Indexed) -> list[int]:
 
 
 def vector_write_bytes(before: Indexed, after: Indexed) -> list[int]:
-    """The same for vector indexes, which charge bytes."""
+    """Return the bytes charged per vector index: none if unchanged, the larger entry if its key stays, else both."""
     charges = []
     for old, new in zip(before.entries, after.entries, strict=True):
         sizes = [max(each.size, capacity.VECTOR_BYTES_MIN) for each in (old, new) if each is not None]
@@ -122,6 +127,7 @@ def vector_write_bytes(before: Indexed, after: Indexed) -> list[int]:
 def stored_entry(number: int, entry: IndexEntry) -> tuple[bytes, bytes]:
     """The key, as in `WriteBatch.index_entries`, and the value of an entry's row."""
     key = layout.index_key(number, entry.key)
+    # Of the header only the size is set, so that the row follows from the item alone.
     return key, codec.encode(key, entry.body, codec.ItemHeader(0, 0, entry.size, 0, 0))
 
 

@@ -1,4 +1,13 @@
-"""A partition's items as its leader sees them: the applied rows plus the writes in flight."""
+"""A partition's items as its leader sees them: the applied rows plus the writes in flight.
+
+A write is *in flight* from when its log entry is proposed until it is applied to the store. The write path calls
+`evaluate`, admits the write by its cost, and then calls `put_in_flight`, so that the next write sees it. A result that
+rests on a write in flight carries that entry's position as `depends_on`, and is sent only once it is committed.
+
+A *mark* is a transaction's lock on an item. A *stamp* is a hybrid logical timestamp. A global table keeps the stamp of
+a deleted item in a *tombstone*. A request is *brief* if no client has asked for its capacity units; its cost in global
+and vector indexes is then computed only if the table is throttled.
+"""
 
 from __future__ import annotations
 
@@ -49,7 +58,7 @@ class Items:
         self._global_indexes = IndexEntries(schema, schema.global_indexes) if schema and schema.global_indexes else None
         self._vector_indexes = IndexEntries(schema, schema.vector_indexes) if schema and schema.vector_indexes else None
         self._keeps_tombstones = is_global(schema)
-        self.indexed = schema if schema and schema.indexes else None
+        self.indexed = schema if schema and schema.indexes else None  # the schema, but only if it has any index
 
     def current(self, key: bytes) -> tuple[OldItem, int]:
         """The item after all writes in flight, and the position of the last such write (0: none)."""
@@ -76,7 +85,7 @@ class Items:
                 self._add_indexes(write, outcome, brief)
         elif isinstance(outcome, Refused):
             return _refused(key, old, outcome.error, depends_on)
-        else:
+        else:  # it succeeds without a change, as the delete of a missing item does
             write = Write(key, capacity.write_units(old.size, 0), (), old, outcome, old.size, depends_on)
         if self.local_indexes is not None:
             if not self.collections.may_grow(key, write.growth):
@@ -85,7 +94,7 @@ class Items:
         return write
 
     def sizes_suffice(self, keys: Sequence[bytes], brief: bool) -> bool:
-        """Whether no transaction holds these items, and sizes say all about the cost and result of a change."""
+        """Return whether writes to these items may skip `evaluate`: none is locked, and no index cost is needed."""
         if self.local_indexes is not None or self._measures_global_indexes(brief) or self._measures_vectors(brief):
             return False
         return not (self.marks and any(map(self.is_marked, keys)))
@@ -136,11 +145,13 @@ class Items:
     ) -> bytes:
         """Record the item's change by the entry at `position`. Returns the bytes or tombstone to log.
 
-        `origin`: the number of the region that the change is from.
+        `origin`: the number of the region that the change is from; 0 for this one.
         """
         if changed.body is None:
             flags |= codec.TOMBSTONE
         stored = logged = codec.encode(key, changed.body or b"", (flags, origin, changed.size, stamp, position))
+        # If the old item may have a stamp above the clock, applying raises the write's stamp so that it wins in other
+        # regions too. Later writes must see that stamp already, while the log gets the clock's.
         if self._keeps_tombstones and self.clock.has_stamps_ahead and not origin:
             stored = self._as_applied(key, logged)
         self._rows[key] = (position, None if changed.body is None else stored)
@@ -192,13 +203,13 @@ class Items:
 
 
 def _refused(key: bytes, old: OldItem, error: ApiError, depends_on: int) -> Write:
-    """Of the failures, DynamoDB charges only a failed condition."""
+    """Return a write that fails with this error. Of all failures, DynamoDB charges only a failed condition."""
     units = capacity.write_units(old.size, 0) if error.type == CONDITION_FAILED else 0
     return Write(key, units, (), old, Refused(error), old.size, depends_on, failure_of(error, old.size))
 
 
 def _reply(write: Write) -> storage_pb2.WriteReply:
-    """The result of a successful write, to add details to."""
+    """Return a successful write's reply, and keep it in `write.detail` so that the caller's additions last."""
     write.detail = reply = write.result()
     assert isinstance(reply, storage_pb2.WriteReply)
     return reply

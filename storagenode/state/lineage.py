@@ -1,5 +1,9 @@
 """A partition's place among splits, as part of its applied state: the split that created it and the one that sealed it.
 
+A split has three steps here. The parent applies a SEAL log entry, and takes no more writes (`apply_seal`). On each of
+its nodes, a copy of each half of its rows becomes a child (`birth_batch`). Once the children are durable, the parent
+*releases* their rows (`release_batch`). *Named rows* are the store's metadata, such as the schema.
+
 A SEAL entry is one byte of format version and one of command (`commands`), then `SealCommand` in MessagePack. From
 that entry on, no row that a child inherits changes, so the children can be derived from the store at any later time.
 Named rows do change, and the seal saves a copy of them.
@@ -60,7 +64,10 @@ class Birth(msgspec.Struct, frozen=True):
 
 
 class Lineage(msgspec.Struct, frozen=True):
-    """`released_at`: the position at which this replica deleted the rows that went to its children; 0 before."""
+    """The splits that created and sealed a partition; each is None if there was none.
+
+    `released_at` is the position at which this replica deleted the rows that went to its children; 0 before.
+    """
 
     birth: Birth | None = None
     seal: SealCommand | None = None
@@ -108,6 +115,7 @@ def birth_batch(child: StoreRows, birth: Birth, epoch: int, stamp: int) -> Write
     """The write that turns a copy of one half of a sealed partition into a child's first state."""
     named = _named_rows(child)
     batch = WriteBatch(msgspec.structs.replace(child.applied(), position=birth.position, epoch=epoch, stamp=stamp))
+    # Delete all named rows by setting them to None, and then restore those that the seal has saved.
     batch.meta = dict.fromkeys(named)
     batch.meta.update({name[len(_AT_SEAL) :]: value for name, value in named.items() if name.startswith(_AT_SEAL)})
     inherit_stream(batch, birth.position, birth.wall_ms)
@@ -116,7 +124,10 @@ def birth_batch(child: StoreRows, birth: Birth, epoch: int, stamp: int) -> Write
 
 
 def release_batch(parent: StoreRows) -> WriteBatch:
-    """The write that turns a copy of a sealed partition's named rows and change rows into its store."""
+    """Return the write that completes a sealed partition's new, smaller store: it zeroes the counts and notes when.
+
+    That store is a copy with only the named rows and the past changes, which streams and indexes may still need.
+    """
     applied = msgspec.structs.replace(parent.applied(), items=0, size=0, indexes=())
     return WriteBatch(applied, rows={layout.RELEASED_KEY: layout.checked(applied.position.to_bytes(8, "little"))})
 

@@ -1,10 +1,13 @@
-"""The state machine of a replica that lacks its table's keys.
+"""The state machine of a replica that lacks its table's encryption keys, and so cannot read its log entries.
 
 It keeps committed entries as they are, in `layout.DEFERRED` rows, and advances the store's position. So snapshots cover
 them, the node's log is trimmed, and replicas are rebuilt, all without keys. Once the keys are there, the rows are
 applied and deleted in the same writes. A row's value is a CRC-32, the epoch (u64), the kind (u8), a running total of
 the payloads' bytes including its own (u64), the position of the first deferred SEAL entry so far or 0 (u64), and the
 payload. So the first and the last row describe all of them.
+
+A SEAL entry splits the partition. It is never encrypted, so a locked replica still learns of the split. When the keys
+arrive, `upkeep/locking.py` calls `replay_some` until nothing is left, and then has this machine replaced.
 """
 
 from __future__ import annotations
@@ -46,9 +49,10 @@ def committed_seal(machine: PartitionMachine) -> SealCommand | None:
 
 
 class LockedMachine(PartitionMachine):
-    """Like that of a log replica, it has no schema, items, marks or readers, so nothing is served from it.
+    """A machine that only defers entries. Its base class gets an empty store, so nothing can be served from it.
 
-    `before`: a machine of the same state, whose operation ids need not be read again. Or `ids` has read them.
+    It keeps the ids of recent writes, by which retries are recognised. Loading them is slow, so they are taken from
+    `before`, a machine of the same state, or from `ids`, which has already read them.
     """
 
     def __init__(self, store: Store, before: PartitionMachine | None = None, ids: IdReader | None = None) -> None:
@@ -63,6 +67,7 @@ class LockedMachine(PartitionMachine):
             self._recall()
 
     def _recall(self) -> None:
+        """Restore the running totals and the deferred seal from the first and the last deferred row."""
         store = self._locked_store
         with closing(store.rows(*_ALL_DEFERRED)) as rows:
             first = next(rows, None)
@@ -70,18 +75,19 @@ class LockedMachine(PartitionMachine):
             return
         oldest = layout.unchecked(first[1])
         _, _, self._total, sealed_at = _HEAD.unpack_from(layout.unchecked(last))
+        # The first row's running total, less its own payload.
         self._replayed = _HEAD.unpack_from(oldest)[2] - (len(oldest) - _HEAD.size)
         if sealed_at and (seal := store.row(layout.deferred_key(sealed_at))) is not None:
             self.deferred_seal = decode_seal(layout.unchecked(seal)[_HEAD.size :])
 
     @property
     def deferred_bytes(self) -> int:
-        """Of the payloads of all deferred entries in the store."""
+        """The size of the payloads of all deferred entries in the store."""
         return max(self._total - self._replayed, 0)
 
     @property
     def applied(self) -> Applied:
-        """The position includes deferred entries; the counts do not."""
+        """The store's applied state. Its position includes deferred entries; the counts do not."""
         return self._locked_store.applied()
 
     def apply(self, entries: Sequence[Entry]) -> None:
@@ -103,6 +109,7 @@ class LockedMachine(PartitionMachine):
         """Apply the oldest deferred entries. Returns whether none is left. Raises StoreError, also StoreLocked."""
         if entries := self._oldest():
             if self._replaying is None:
+                # An ordinary machine replays them. Its ids are shared, so this one learns those of replayed writes.
                 view = _Rewound(self._locked_store, entries[0].position - 1)
                 self._replaying = PartitionMachine(view, parent=self)
                 self.deduplication.applied = self._replaying.deduplication.applied
@@ -137,7 +144,10 @@ class LockedMachine(PartitionMachine):
 
 
 class _Rewound:
-    """A store as of the position that its rows have reached. A write deletes the deferred entries that it applies."""
+    """A view of the store that reports the position before its deferred entries, so that a machine can apply them.
+
+    A write deletes the deferred entries that it applies, and leaves the real store's position as it is.
+    """
 
     def __init__(self, store: Store, position: int) -> None:
         self._store = store

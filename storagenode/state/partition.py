@@ -2,6 +2,11 @@
 
 Deterministic: it knows its store, the entries of its log and what is passed in, and nothing else. Writes are decided
 on the applied state plus the changes in flight. Reads see the applied state alone.
+
+The leader calls `decide` and proposes the resulting entry, whose changes are then *in flight*. Once it is committed,
+every replica calls `apply`. A *position* is an index in the log. An *operation id* identifies a write across retries,
+and a *mark* is a transaction's lock on an item. A *change row* holds an item before and after a write, until all
+*readers*, such as indexes and streams, have passed it. A partition is *sealed* once it has split.
 """
 
 from __future__ import annotations
@@ -60,7 +65,11 @@ class PartitionMachine:
         parent: PartitionMachine | None = None,
         ids: IdReader | None = None,
     ) -> None:
-        """`parent`: the sealed partition that `store` was just derived from. `ids`: what has read its ids."""
+        """Load the applied state from `store`.
+
+        Loading its operation ids is slow. So they are copied from `parent`, the machine that `store` was just derived
+        from, or taken from `ids`, which has read them beforehand. `stale` makes reads lag under an injected fault.
+        """
         self._store = store
         self._stale = stale or StaleReads()
         self._stale.forget(store)
@@ -130,6 +139,7 @@ class PartitionMachine:
                 return journal_writes.evaluate(self.items, request, self._applied_schema)
             case "block":
                 return self._blocks.decide(request.block, wall_ms, position)
+        # A table that is strongly consistent across regions takes writes only through its journal, a shared log.
         if self.schema is not None and self.schema.journal is not None:
             return journal_writes.refuse_direct(request, first)
         return WriteRun(self.items, self._tokens, self.deduplication, request, wall_ms, position).decide(first)
@@ -150,6 +160,7 @@ class PartitionMachine:
         growth, stamp = self.items.charge_promised(key, old, deleted), self.items.clock.next_stamp(wall_ms)
         stored = self.items.put_in_flight(key, deleted, growth, stamp, position, codec.WRITTEN_BY_SERVICE)
         reply = storage_pb2.WriteReply(old_size=old.size)
+        # No client retries an expiry, so it has no operation id (0).
         return Propose(commands.encode_write(0, key, stored, old.size, reply.SerializeToString()), reply)
 
     def propose_schema(self, table: Table) -> bytes:
@@ -168,7 +179,7 @@ class PartitionMachine:
 
     def apply(self, entries: Sequence[Entry]) -> None:
         """Apply committed entries to the store. If the store raises, `applied` shows how far it got."""
-        for run in runs(entries):
+        for run in runs(entries):  # cut at the positions where replicas compare their checksums
             self._apply(run)
 
     def _apply(self, entries: Sequence[Entry]) -> None:
@@ -212,7 +223,8 @@ class PartitionMachine:
         return builder.batch.applied.position if self._may_have_changes else 0
 
     def _after_apply(self, builder: WriteBatchBuilder) -> None:
-        if builder.forgotten:
+        """Update the state in memory, now that the store has taken the builder's batch."""
+        if builder.forgotten:  # the position of an entry that expires all earlier operation ids
             self.deduplication.applied.forget_all(builder.forgotten)
         row = builder.batch.operation_ids
         if row is not None:
@@ -228,6 +240,7 @@ class PartitionMachine:
         self.items.clock.follow(builder.batch.applied, builder.history)
         if builder.schema is not None:
             self._applied_schema, self._applied_local = builder.schema, builder.local
+            # A leader may already validate against a newer schema that it has proposed.
             if self.schema is None or self.schema.schema_version < builder.schema.schema_version:
                 self._set_schema(builder.schema, builder.local)
 
@@ -248,6 +261,7 @@ class PartitionMachine:
         reply = storage_pb2.TransactGetReply()
         for get in request.gets:
             stored = self.items.applied_row(get.key)
+            # A missing item has the version of the last delete, so that it changes if the item comes and goes.
             version = self._last_delete if stored is None else codec.header_of(stored).position
             marked = get.key in self.items.marks.applied
             item = None if request.versions_only else _read(get, stored, self.schema)

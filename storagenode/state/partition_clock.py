@@ -1,4 +1,13 @@
-"""A partition's hybrid logical clock as its leader sees it: the applied state plus the entries in flight."""
+"""A partition's hybrid logical clock as its leader sees it: the applied state plus the entries in flight.
+
+The clock gives each write a *stamp*: milliseconds plus a counter. Entries are *in flight* from their proposal until
+they are applied. Stamps only rise, unless a wrong wall clock has taken them far into the future; a *rewind* entry then
+sets the clock back.
+
+Between the regions of a global table the higher stamp wins, so a write must exceed what it replaces. `has_stamps_ahead`
+says that some item may have a stamp above this clock. `floor` is the highest stamp of any tombstone (the record of a
+deleted item) that has been removed here, and that another region may still hold.
+"""
 
 from __future__ import annotations
 
@@ -15,7 +24,7 @@ class PartitionClock:
         self.floor = self.history.floor
         self.has_stamps_ahead = self.history.has_stamps_ahead
         self.last_stamp = self._applied_stamp = store.applied().stamp
-        self.rewind_in_flight = 0  # its position
+        self.rewind_in_flight = 0  # the log position of a proposed rewind; 0 if there is none
 
     def next_stamp(self, wall_ms: int) -> int:
         """Return a stamp of at least this time, above all that were issued or observed since the last rewind."""
@@ -41,13 +50,15 @@ class PartitionClock:
     def follow(self, applied: Applied, history: ClockHistory) -> None:
         """Adopt the state that the store now holds."""
         self._applied_stamp = applied.stamp
-        if history is not self.history:
-            if history.rewinds != self.history.rewinds and not self.rewind_in_flight:  # another leader's
+        if history is not self.history:  # it is immutable, so any change makes a new object
+            if history.rewinds != self.history.rewinds and not self.rewind_in_flight:
+                # Another leader has proposed this rewind, so the clock here has not been set back yet.
                 self.last_stamp = applied.stamp
             self.history = history
             self.floor = max(self.floor, history.floor)
             self.has_stamps_ahead |= history.has_stamps_ahead
-        if applied.position >= self.rewind_in_flight:  # earlier entries would undo the rewind
+        if applied.position >= self.rewind_in_flight:
+            # No rewind is pending. While one is, the high stamps of the entries before it would undo it.
             self.rewind_in_flight = 0
             if applied.stamp > self.last_stamp:
                 self.observe_stamp(applied.stamp)

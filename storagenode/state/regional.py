@@ -88,17 +88,19 @@ class Regional:
         """Evaluate another region's changes, and return an entry to propose at `position`, or an answer alone.
 
         The reply's `taken` is the source position up to which all rows were accepted. A row whose item is locked by a
-        transaction blocks itself and the rest. Raises CorruptItem.
+        transaction blocks itself and the rest. `takes_future` says whether all replicas can hold stamps that are ahead
+        of their clock; if not, such rows are refused. Raises CorruptItem.
         """
         table = self._items.schema
         if table is None or not table.region:
             return Answer(failure_of(internal("The table is not part of a global table here")), 0)
         # Rows must come from the table's journal if it has one, and from no journal otherwise.
+        # `life` is the journal's id, or else identifies the incarnation of the sending region's replica.
         if (write.life if write.from_journal else None) != (table.journal and table.journal.id):
             return Answer(failure_of(internal("The table's consistency mode has changed")), 0)
         source = SourcePartition(write.life, write.source)
         accepted, depends_on = (0, 0)  # the source's last accepted position, and our entry in flight that holds it
-        if write.position:
+        if write.position:  # 0 for rows from a comparison
             depends_on, accepted = self._in_flight.get(source) or (0, self.taken(source))
             if write.position <= accepted:
                 return Answer(storage_pb2.WriteReply(taken=write.position), depends_on)
@@ -142,7 +144,10 @@ class Regional:
         return outcome
 
     def _observe(self, stamp: int, wall_ms: int) -> None:
-        """Make later writes beat an accepted stamp: all of them, or only its item's if it is from the future."""
+        """Make sure that later local writes win over an accepted stamp, usually by advancing the clock to it.
+
+        The clock must not follow a stamp from the future. A flag then has each write stamped above its own old item.
+        """
         if _is_ahead(stamp, wall_ms):
             self._items.clock.has_stamps_ahead = True
         else:

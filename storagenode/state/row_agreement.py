@@ -1,7 +1,8 @@
 """Checks that replicas hold the same rows by comparing checksums at common log positions. Pure.
 
 Every replica ends a store write at each multiple of `COMPARED_EVERY` and remembers the checksum there. Busy replicas
-that are close together thus always share a position, and idle ones share their last.
+that are close together thus always share a position, and idle ones share their last. The leader's background check
+(`upkeep/scrub.py`) collects the `known` checksums of all replicas, and passes them to `judge`.
 """
 
 from __future__ import annotations
@@ -13,7 +14,7 @@ from typing import Final, NamedTuple
 from trizone.replication.messages import Entry
 
 COMPARED_EVERY: Final = 1024
-"""Positions."""
+"""The number of log entries between two remembered checksums."""
 REMEMBERED: Final = 32
 
 
@@ -25,7 +26,7 @@ class RowSums:
         self._kept: deque[tuple[int, int]] = deque(maxlen=REMEMBERED)
 
     def add(self, position: int, value: int) -> None:
-        """The rows are now as of this position."""
+        """Record the store's checksum after a write that ends at this position."""
         self._last = (position, value)
         if position % COMPARED_EVERY == 0:
             self._kept.append(self._last)
@@ -49,8 +50,8 @@ def runs(entries: Sequence[Entry]) -> Iterator[Sequence[Entry]]:
 class SumComparison(NamedTuple):
     """The result of a comparison.
 
-    `compared`: the number of peers compared. `odd`: the replica that differs from two that agree. `undecided`: replicas
-    differ without a majority.
+    `compared`: the number of peers compared. `odd`: the replica that differs from two that agree, or 0.
+    `undecided`: replicas differ without a majority.
     """
 
     compared: int
@@ -61,6 +62,7 @@ class SumComparison(NamedTuple):
 def judge(sums: Mapping[int, Mapping[int, int]]) -> SumComparison:
     """Compare the checksums of a partition's replicas, given by replica and position."""
     replicas = list(sums)
+    # The latest position for which every replica has a checksum.
     at = max(set.intersection(*(set(sums[replica]) for replica in replicas)), default=None) if replicas else None
     if at is None or len(replicas) < 2:
         return SumComparison(0)

@@ -27,12 +27,13 @@ class RowHistory:
 
     def __init__(self, store: StoreRows) -> None:
         self._store = store
-        self._order: deque[tuple[float, bytes, int]] = deque()
-        self._before: dict[bytes, deque[bytes | None]] = {}  # by whole key, oldest first
+        self._order: deque[tuple[float, bytes, int]] = deque()  # (time of the write, whole key, bytes held)
+        self._before: dict[bytes, deque[bytes | None]] = {}  # by whole key, oldest first; None: no row
         self._bytes = 0
 
     def record(self, batch: WriteBatch, now: float) -> None:
         """Save the rows that `batch` is about to replace."""
+        # A row's whole key in the store begins with a prefix: that of the items (index 0), or of the local indexes.
         for prefix, keys in ((layout.row_prefix(0), batch.items), (layout.LOCAL_INDEX, batch.index_entries)):
             for key in (prefix + each for each in keys):
                 row = self._store.row(key)
@@ -45,21 +46,21 @@ class RowHistory:
         """Make the writes up to `moment` visible. A batch appears as a whole, so local indexes match their items."""
         while self._order and (self._order[0][0] <= moment or self._bytes > HISTORY_BYTES_MAX):
             written, key, size = self._order.popleft()
-            moment = max(moment, written)
+            moment = max(moment, written)  # if memory forced this row out, the rest of its batch follows
             self._bytes -= size
             self._before[key].popleft()
             if not self._before[key]:
                 del self._before[key]
 
     def get(self, key: bytes) -> bytes | None:
-        """As `StoreRows.get`."""
+        """Return an item's stored bytes from before the hidden writes, or None if it did not exist."""
         versions = self._before.get(layout.row_prefix(0) + key)
         return versions[0] if versions else self._store.get(key)
 
     def scan(
         self, start: bytes, end: bytes, *, reverse: bool = False, index: int = 0
     ) -> Generator[tuple[bytes, bytes], None, None]:
-        """As `StoreRows.scan`."""
+        """Yield a range of items, or of a local index's entries, as they were before the hidden writes."""
         (low, high), skipped = layout.row_range(start, end, index), len(layout.row_prefix(index))
         old = {key[skipped:]: versions[0] for key, versions in self._before.items() if low <= key < high}
         restored = sorted(((key, row) for key, row in old.items() if row is not None), reverse=reverse)
@@ -77,7 +78,7 @@ class StaleReads:
         self._histories: dict[StoreRows, RowHistory] = {}
 
     def begin(self, window: Callable[[Table], tuple[float, float] | None]) -> None:
-        """`window` gives the time that a table's reads see and the present time, or None if the table has no lag."""
+        """Start the fault. `window` returns (the time that a table's reads see, now), or None if it has no lag."""
         self.active, self._window = True, window
 
     def end(self) -> None:
@@ -90,7 +91,7 @@ class StaleReads:
         self._histories.pop(store, None)
 
     def record(self, store: StoreRows, schema: Table | None, batch: WriteBatch) -> None:
-        """Call it before each write to a store."""
+        """Save the rows that `batch` will replace, if the table has a lag. Call it before each write to a store."""
         if schema is None or (window := self._window(schema)) is None:
             self.forget(store)
             return

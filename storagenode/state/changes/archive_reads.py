@@ -1,4 +1,11 @@
-"""Slices of a partition's items and changes, in the form of the archive's rows. The slices raise CorruptItem."""
+"""Reads a partition's items and changes for the archive, which holds backups, in small slices.
+
+`feeds/archive_feed.py` calls these functions to answer the archiver. A *change row* holds an item before and after the
+write at some log position. Reading a slice raises CorruptItem if a row is damaged.
+
+A cluster that was copied or rolled back reuses log positions for other writes. To detect that, each slice of changes
+names its *mark*: the position and checksum of its last change. The archiver sends it back, and `continues` checks it.
+"""
 
 from __future__ import annotations
 
@@ -35,23 +42,26 @@ def item_slice(store: StoreRows, start: bytes, size_max: int) -> storage_pb2.Arc
 
 
 def change_slice(store: StoreRows, after: int) -> storage_pb2.ArchiveRows:
-    """The next changes above a log position."""
+    """Return the next changes above a log position, without the rows that only drive backfills."""
     found = read_changes(store, after)
     changes = (change for _, change in found.rows if isinstance(change, Change))
     rows = [(each.key, codec.stamp_milliseconds(each.clock), each.before, each.after) for each in changes]
     data = msgspec.msgpack.encode(rows)
     reply = storage_pb2.ArchiveRows(rows=data, crc=crc32(data), more=found.more, position=found.through)
     if found.rows:
-        reply.mark = found.rows[-1][0]
+        reply.mark = found.rows[-1][0]  # each row is (position, change)
         reply.mark_crc = _mark_crc(store, reply.mark)
     return reply
 
 
 def continues(store: StoreRows, cursor: storage_pb2.ArchiveRead, kept_after: int) -> bool:
-    """Whether the cursor's last change is also this log's last one up to that position.
+    """Return whether the archiver, which has read up to `cursor.after`, has read this log and not a diverged copy.
+
+    The change at the cursor's mark must have the same checksum here, and no other may follow it up to `cursor.after`.
+    A mark or checksum of 0 is absent, and is not checked.
 
     A change row has its write's time, so two copies of a cluster agree on it only if their logs agree up to it. The
-    rows up to `kept_after` may be gone, but this log has their confirmation.
+    rows up to `kept_after` may be gone. They need no check, since this log records that the archiver confirmed them.
     """
     if cursor.mark > kept_after and cursor.mark_crc and cursor.mark_crc != _mark_crc(store, cursor.mark):
         return False
@@ -59,6 +69,6 @@ def continues(store: StoreRows, cursor: storage_pb2.ArchiveRead, kept_after: int
 
 
 def _mark_crc(store: StoreRows, position: int) -> int:
-    """Of the first change row at a position; 0 only if there is none."""
+    """Return the checksum of the first change row at a position; 0 only if there is none."""
     with closing(store.rows(layout.change_key(position), layout.change_key(position + 1))) as rows:
         return next((crc32(row) or 1 for _, row in rows), 0)

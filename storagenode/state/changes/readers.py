@@ -1,5 +1,12 @@
 """The readers of a partition's change rows and their cursors. Only log entries change this applied state.
 
+A *change row* holds an item before and after a write. A *reader* is a global index, another region, the archive or a
+stream, and its *cursor* is the log position up to which it needs no more rows. A new index or region also needs the
+existing items. That backfill, or *fill*, advances by TOUCH log entries. A partition is *sealed* once it has split.
+
+`ChangeReaders` is immutable. While entries are applied, its methods return the new state, and add the same change to
+the metadata rows of a write batch, where None deletes a row. `load_readers` reads those rows back.
+
 A table without readers has no change rows. A reader starts after the entry that added it. Streams are readers too;
 their cursors advance as records expire.
 
@@ -88,7 +95,7 @@ class Fill(NamedTuple):
     through: bytes = b""
     """The last row key scanned. For a region, the full store key of the last item or tombstone."""
     is_loading: bool = False
-    """Whether that entry opened a round of blocks, so that the index may still receive some."""
+    """Whether that entry began a bulk load of sorted blocks, some of which may still reach the index."""
 
 
 class ChangeSpan(NamedTuple):
@@ -143,15 +150,19 @@ class ChangeReaders:
     follows: bool = field(init=False, compare=False)
     """Whether new writes need change rows."""
     are_urgent: bool = field(init=False, compare=False)
-    """Whether a region or a backfill waits for each entry. A read of an index asks for what it needs."""
+    """Whether the leader should apply each entry at once, because a region, a backfill or a split's children wait.
+
+    A complete index does not count, since a read of it asks for the writes that it needs.
+    """
 
     def __post_init__(self) -> None:
-        streamed = any(not stream.end for stream in self.streams.values())
+        streamed = any(not stream.end for stream in self.streams.values())  # an open stream's end is 0
         object.__setattr__(self, "follows", bool(self.positions) or streamed)
         is_urgent = any(id_ >= _REGION_FILL or not fill.done for id_, fill in self.fills.items())
         object.__setattr__(self, "are_urgent", is_urgent or bool(self.positions and self.span.end))
 
     def __bool__(self) -> bool:
+        """Return whether there is any reader."""
         return bool(self.positions or self.streams)
 
     @property
@@ -193,7 +204,7 @@ class ChangeReaders:
         positions = {each.name: self.positions.get(each.name, position) for each in listed}
         # An index created with its table needs no backfill.
         fills = {id_: self.fills.get(id_, Fill(first, position)) for _, _, id_ in listed if id_ is not None}
-        for name in positions.keys() ^ self.positions.keys():
+        for name in positions.keys() ^ self.positions.keys():  # the added and the removed readers
             batch.meta[_READER + name] = _POSITION.pack(positions[name]) if name in positions else None
         for fill in fills.keys() ^ self.fills.keys():
             batch.meta[_fill_name(fill)] = _encode_fill(fills[fill]) if fill in fills else None
@@ -205,12 +216,12 @@ class ChangeReaders:
         return ChangeReaders(positions, fills, streams, cut_off, self.span, listed)
 
     def sealed(self, lineage: Lineage, batch: WriteBatch) -> ChangeReaders:
-        """After the partition was sealed: its streams end there."""
+        """Return the state after the partition was sealed: its streams end there."""
         span = ChangeSpan.of(lineage)
         return replace(self, span=span, streams=stream_ranges.with_current(self.streams, (), span.end, batch))
 
     def without_region(self, number: int, batch: WriteBatch) -> ChangeReaders:
-        """After a region was cut off."""
+        """Return the state after a region was cut off, without its cursor and its backfill."""
         name, fill = region_reader(number), region_fill(number)
         if name not in self.positions:
             return self
@@ -248,7 +259,7 @@ class ChangeReaders:
 def load_readers(store: StoreRows, table: Table | None) -> ChangeReaders:
     """The applied state's readers; `table` is the schema."""
     streams, span = load_ranges(store), ChangeSpan.of(load_lineage(store))
-    if table is None or not (table_readers(table) or streams or any(span)):
+    if table is None or not (table_readers(table) or streams or any(span)):  # a span of zeros means no split
         return NO_READERS
     numbers = [replica.number for replica in receiving_regions(table)]
     cut_off = frozenset(number for number in numbers if store.meta(_CUT + b"%d" % number) is not None)
@@ -259,7 +270,7 @@ def load_readers(store: StoreRows, table: Table | None) -> ChangeReaders:
 
 
 def _with_cursors(readers: list[TableReader]) -> tuple[TableReader, ...]:
-    """A stream has a range instead, which outlives its place in the list."""
+    """Return the readers other than streams. Those are tracked in `streams`, which also keeps them after they end."""
     return tuple(each for each in readers if each.kind != STREAM)
 
 

@@ -1,6 +1,11 @@
 """Reads for outbound replication: ordered changes, a region's progress, and the checksums and rows of a range.
 
-All are pure functions of the applied state.
+A global table's replicator asks for these through `feeds/regions.py` and `feeds/region_feed.py`. All are pure functions
+of the applied state. A region is given by its `number` within the table.
+
+A *change row* is either a `Change`, an item before and after a write, or a `Touch`, which lists existing items to
+backfill a new region or index. A *stamp* is a hybrid logical timestamp, and a *tombstone* keeps that of a deleted item.
+A *store key* is one byte for the kind of row, followed by the item's row key.
 """
 
 from __future__ import annotations
@@ -70,12 +75,13 @@ def rows_for(store: StoreRows, table: Table, number: int, changes: ChangeSlice) 
 
 
 def _is_own(stored: bytes) -> bool:
+    """Return whether this region made the write, rather than received it from another."""
     return codec.header_of(stored).origin == OWN
 
 
 def _touched(store: StoreRows, table: Table, number: int, touch: Touch, position: int) -> Iterator[Row]:
     """The current state of a backfill entry's items, whichever region wrote them."""
-    if touch.index_table != region_fill(number):
+    if touch.index_table != region_fill(number):  # it backfills an index or another region
         return
     for key in touch.keys:
         stored = store.get(key) or store.row(layout.tombstone_key(key))
@@ -120,7 +126,11 @@ def is_filled(readers: ChangeReaders, number: int, taken: int) -> bool:
 
 
 def state_of(store: StoreRows, readers: ChangeReaders, number: int, taken: int = 0) -> storage_pb2.RegionReply:
-    """The progress of a region that has acknowledged this position. Raises CorruptItem."""
+    """Return the progress of a region that has acknowledged the log position `taken`. Raises CorruptItem.
+
+    The reply's `waiting` counts the changes that the region may lack. `settled` is the stamp up to which it has
+    everything that was or will be written here, or 0 if this partition cannot tell.
+    """
     applied, cursor = store.applied(), max(taken, readers.positions.get(region_reader(number), 0))
     reply = storage_pb2.RegionReply(
         cursor=cursor,
@@ -141,17 +151,19 @@ def state_of(store: StoreRows, readers: ChangeReaders, number: int, taken: int =
                 continue
             header = codec.header_of(change.after)
             if header.origin == OWN:
-                if not reply.waiting_since_ms:
+                if not reply.waiting_since_ms:  # the oldest waiting write
                     reply.waiting_since_ms = stamp_milliseconds(change.clock)
                     settled = change.clock - 1
                 reply.waiting += 1
             highest = max(highest, min(header.stamp, change.clock))
-        if next(rows, None) is not None:
+        if next(rows, None) is not None:  # too many to scan: estimate the count, and vouch only for stamps seen
             reply.waiting = max(reply.waiting, applied.position - cursor)
             settled = min(settled, highest)
+    # A rewind is a log entry that has set the partition's clock back.
     for rewind in load_history(store).rewinds if reply.waiting else ():
         if rewind.position > cursor:  # the first change that waits no longer has the lowest stamp
             settled = min(settled, codec.make_stamp(rewind.to_ms, 0))
+    # `span.start` and `span.end` are the positions of the splits that created and sealed this partition, or 0.
     # A child does not know the parent's backlog, and a sealed parent does not know its children's.
     speaks_for_range = readers.positions[region_reader(number)] >= readers.span.start and not readers.span.end
     reply.settled = settled if reply.filled and speaks_for_range else 0
@@ -164,8 +176,10 @@ def _has_tombstones(store: StoreRows) -> bool:
 
 
 def oldest_change_ms(store: StoreRows, after: int, now_ms: int) -> int:
-    """When the first change above a position was made, or taken, milliseconds since the epoch; 0: there is none. Raises
-    CorruptItem."""
+    """Return when the first change above a position was made here or received from another region.
+
+    The time is in milliseconds since the epoch, and 0 if there is no such change. Raises CorruptItem.
+    """
     with closing(store.rows(layout.change_key(after + 1), layout.prefix_end(layout.CHANGE))) as rows:
         for key, value in rows:
             change = decode_change(value)
@@ -213,7 +227,7 @@ def digest_of(store: StoreRows, table: Table, request: storage_pb2.Digest) -> st
             total += _hash_of(table, key, stored)
             items, after = items + 1, key
         else:
-            after = b""
+            after = b""  # the range is finished, so there is no key to resume after
     return storage_pb2.DigestReply(sum=(total % _MODULUS).to_bytes(16, "big"), items=items, after=after)
 
 

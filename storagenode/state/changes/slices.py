@@ -1,4 +1,8 @@
-"""Reads a partition's change rows in slices that keep the event loop responsive."""
+"""Reads a partition's change rows in slices that keep the event loop responsive.
+
+A *change row* is stored under the log position of its entry. It holds an item before and after a write, or is a
+`Touch`, which lists the keys of existing items for a backfill. The feeds of indexes, regions and the archive read them.
+"""
 
 from __future__ import annotations
 
@@ -24,12 +28,13 @@ class ChangeSlice(NamedTuple):
 
 
 def read_changes(store: StoreRows, after: int) -> ChangeSlice:
-    """The next slice above a position. The rows of one position stay together. Raises CorruptItem."""
+    """Return the next slice above a position. The rows of one position stay together. Raises CorruptItem."""
     found: list[tuple[int, ChangeRow]] = []
     items = size = 0
     with closing(store.rows(layout.change_key(after + 1), layout.prefix_end(layout.CHANGE))) as rows:
         for key, row in rows:
             position, _ = layout.change_place(key)
+            # A full slice ends only once the position differs from that of the last row taken.
             if (items >= SLICE_ITEMS or size >= SLICE_BYTES) and position != found[-1][0]:
                 return ChangeSlice(found, items, found[-1][0], True)
             change = decode_change(row)

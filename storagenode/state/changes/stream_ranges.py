@@ -2,6 +2,10 @@
 
 A stream starts after the entry that enabled it and ends at the entry that disabled it. Its rows are kept until they are
 trimmed, even after its end. Then the partition forgets the stream.
+
+A *change row* holds an item before and after the write at some log position, so a stream is a range of positions.
+`readers.py` calls these functions while log entries are applied. Each that takes a `batch` returns the new ranges, and
+also adds them to that batch for the store.
 """
 
 from __future__ import annotations
@@ -47,7 +51,7 @@ def stream_reader(label: str) -> bytes:
 
 
 def with_current(ranges: StreamRanges, current: Collection[str], position: int, batch: WriteBatch) -> StreamRanges:
-    """After the entry at `position`, which leaves only the streams with the labels `current` open."""
+    """Start the new streams among the labels `current` at `position`, and end all other open streams there."""
     changed = dict(ranges)
     for label, known in ranges.items():
         if label not in current and not known.end:
@@ -65,7 +69,7 @@ def without_ended_destinations(ranges: StreamRanges, table: Table, batch: WriteB
 
 
 def trimmed(ranges: StreamRanges, positions: Mapping[bytes, int], batch: WriteBatch) -> StreamRanges:
-    """After streams were trimmed; `positions` by name."""
+    """Advance the streams' trim positions, given by reader name, and forget those of which nothing is left."""
     changed = dict(ranges)
     for label, known in ranges.items():
         position = positions.get(stream_reader(label), 0)
@@ -78,12 +82,14 @@ def trimmed(ranges: StreamRanges, positions: Mapping[bytes, int], batch: WriteBa
 
 def load_ranges(store: StoreRows) -> StreamRanges:
     """Load the stream ranges from the store."""
+    # These bounds enclose all names with the prefix `STREAM`.
     low, high = layout.meta_key(STREAM), layout.meta_key(STREAM[:-1] + bytes((STREAM[-1] + 1,)))
     with closing(store.rows(low, high)) as rows:
         return {key[len(low) :].decode(): StreamRange(*_RANGE.unpack(value)) for key, value in rows}
 
 
 def _written(before: StreamRanges, after: dict[str, StreamRange], batch: WriteBatch) -> StreamRanges:
+    """Add the rows of the ranges that differ to the batch, and return the new ranges."""
     if after == before:
         return before
     for label in before.keys() | after.keys():

@@ -2,7 +2,11 @@
 
 A shard is named by the time at which it opened, in milliseconds; a stream's first shard is 0. A SHARDS entry closes the
 open shard at its own position and opens the child there. A stream that never rolled over has no rows here. The
-first shard after a split has a time too, and its parent is a shard of the sealed partition.
+first shard after a split has a time too, and its parent is a shard of the partition that has split.
+
+A stream is identified by its *label*. Its `StreamRange` (`known`) has the log positions at which it began and ended;
+`end` is 0 while it is enabled. *Named rows* are the store's metadata, and None in `batch.meta` deletes one. Below,
+numbers in brackets are sizes in bytes.
 
 * Named row "shard LABEL " and the shard (8, big endian): its parent (8) and the position at which it opened (8).
 * Named row "open shard LABEL": the newest shard (8).
@@ -35,7 +39,7 @@ _LAST = (1 << 64) - 1
 
 
 class Shard(NamedTuple):
-    """Its records stand above `first` and below `end`; `end` is 0 while it is open."""
+    """A shard whose records lie above the log position `first` and below `end`; `end` is 0 while it is open."""
 
     shard: int
     parent: int
@@ -74,9 +78,10 @@ def apply(command: ShardsCommand, position: int, ranges: StreamRanges, store: St
     known = ranges.get(label)
     if known is None:
         return
+    # An earlier entry of this batch may have opened a shard that the store does not have yet.
     newest = opened_in(batch, label) or newest_shard(store, label)
     if command.opened > newest == command.parent and not known.end:
-        if newest == FIRST:
+        if newest == FIRST:  # the first shard gets its row only now, at the first rollover
             batch.meta[_name(label, FIRST)] = _ROW.pack(FIRST, known.first)
         open_shard(label, command.opened, newest, position, batch)
     for shard in command.expired:
@@ -97,7 +102,7 @@ def opened_in(batch: WriteBatch, label: str) -> int:
 
 def remove_all(label: str, store: StoreRows, batch: WriteBatch) -> None:
     """Remove the rows of a stream that is gone."""
-    if opened_in(batch, label) or newest_shard(store, label):
+    if opened_in(batch, label) or newest_shard(store, label):  # a stream with only shard 0 has no rows
         stored = [_name(label, shard) for shard, _, _ in _rows(store, label, FIRST, None)]
         pending = [name for name in batch.meta if _name(label, FIRST) <= name < _name(label, _LAST)]
         batch.meta.update(dict.fromkeys((*stored, *pending, _newest_name(label))))
@@ -113,7 +118,7 @@ def shards_from(store: StoreRows, label: str, known: StreamRange, start: int, li
     """Up to `limit` shards that opened at `start` or later, oldest first."""
     if newest_shard(store, label) == FIRST:
         return [Shard(FIRST, FIRST, known.first, known.end)] if start == FIRST else []
-    rows = _rows(store, label, start, limit + 1)
+    rows = _rows(store, label, start, limit + 1)  # one more, since a shard ends where the next one opens
     ends = [*(first for _, _, first in rows[1:]), known.end]
     return [Shard(*row, end) for row, end in zip(rows[:limit], ends, strict=False)]
 
@@ -124,6 +129,7 @@ def find_shard(store: StoreRows, label: str, known: StreamRange, shard: int) -> 
 
 
 def _rows(store: StoreRows, label: str, start: int, limit: int | None) -> list[tuple[int, int, int]]:
+    """Return (shard, parent, opening position) of up to `limit` stored shards from `start` on."""
     low, high = layout.meta_key(_name(label, start)), layout.meta_key(_name(label, _LAST))
     with closing(store.rows(low, high)) as rows:
         found = [(key, _ROW.unpack(value)) for key, value in islice(rows, limit)]

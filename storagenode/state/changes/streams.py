@@ -1,7 +1,15 @@
 """Records of a table's stream, read from the change rows of one partition.
 
 A record is one change row. It is identified by the log position and its number within that entry, which are the same
-under any leader. Writes that change nothing have no record.
+under any leader. Writes that change nothing have no record, and neither has a `Touch` row, which drives a backfill.
+
+A *change row* holds an item before and after a write. A stream (`StreamRange`) and each of its shards cover the log
+positions between `first` and `end`, where an `end` of 0 means still open. Records up to `trimmed` have expired.
+
+`serving/reads.py` calls `begin`, and then `read_slice` until the reply is complete. A request asks for one of these:
+- With `list_shards`: up to that many shards, and the last record of each closed one if `with_last_records`.
+- With `since_ms`: only the position of the first record written at or after that time.
+- Otherwise: up to `limit` records, or with a limit of 0 only the shard's bounds.
 """
 
 from __future__ import annotations
@@ -41,7 +49,7 @@ Record = storage_pb2.StreamRecord
 def begin(
     store: StoreRows, request: storage_pb2.ReadStream, table: Table, ranges: StreamRanges
 ) -> storage_pb2.StreamReply:
-    """The shard's bounds and where reading begins, or the list of shards. Raises CorruptItem."""
+    """Return the shard's bounds and where reading begins, or the list of shards. Raises CorruptItem."""
     applied = store.applied().position
     known = ranges.get(request.label)
     if known is None or stream_of(table, request.label) is None:
@@ -114,8 +122,8 @@ def read_slice(
 def place_of_time(store: StoreRows, low: int, high: int, time_ms: int, now_ms: int) -> int:
     """The first position from `low` that is past all changes made before `time_ms`; at most `high`.
 
-    This is a binary search, since `ages_from` rises with positions. If any change precedes the result, one is directly
-    before it. Raises CorruptItem.
+    This is a binary search: `ages_from` corrects a change's time for clocks that were set back, so that times rise with
+    positions. If any change precedes the result, one is directly before it. Raises CorruptItem.
     """
     history = load_history(store)
     while low < high:
@@ -145,7 +153,10 @@ def last_record(store: StoreRows, first: int, end: int, trimmed: int) -> tuple[i
 
 
 def _last_position_with_rows(store: StoreRows, low: int, high: int) -> int | None:
-    """Change rows can only be read forward. So this searches back from `high` in growing steps, and then by halves."""
+    """Return the last position with a change row, from `low` and below `high`, or None.
+
+    Change rows can only be read forward. So this searches back from `high` in growing steps, and then by halves.
+    """
     found, step = None, 1
     while low < high:
         middle = max(high - step, (low + high) // 2)
@@ -169,7 +180,8 @@ def _has_record(change: object) -> bool:
 def trimmed_before(store: StoreRows, known: StreamRange, time_ms: int, now_ms: int, *, keep: bool = False) -> int:
     """The trim position that removes records written before `time_ms`; 0 if there are none.
 
-    With `keep`, a stream that has ended stays known without records. Raises CorruptItem.
+    An ended stream that would have no record left is trimmed to its very end, which makes the partition forget it.
+    `keep` prevents that. Raises CorruptItem.
     """
     low, high = known.trimmed + 1, known.end or store.applied().position + 1
     place = place_of_time(store, low, high, time_ms, now_ms)

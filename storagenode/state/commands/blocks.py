@@ -1,6 +1,9 @@
 """The log command for a block of sorted rows.
 
-A BLOCK entry is one byte of format version and one of command (`commands`), then the fields of `BlockCommand`, in
+Bulk loads send rows in blocks. The *source* is the partition that backfills an index, or 0 for the job that fills a
+table. The *fence* is a fencing token: later blocks of that source with a lower one are refused (`state/blocks.py`).
+
+A BLOCK entry is one byte of format version and one of command (`codec.py`), then the fields of `BlockCommand`, in
 order, as a MessagePack array.
 """
 
@@ -40,7 +43,7 @@ def encode_block(command: BlockCommand) -> bytes:
 
 def is_block(payload: bytes) -> bool:
     """Return whether a payload, plain or encrypted, is that of a BLOCK entry."""
-    return payload[1:2] == _PREFIX[1:]
+    return payload[1:2] == _PREFIX[1:]  # encryption changes the version byte, but keeps the command byte
 
 
 def decode_block(payload: bytes) -> BlockCommand:

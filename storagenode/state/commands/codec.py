@@ -1,6 +1,9 @@
 """The commands in a partition's log. They hold outcomes, not requests, so applying needs only the log.
 
-Layout, little endian, after one byte of format version and one byte of command:
+An *operation id* identifies a write across retries. A *tagged id* is a second id, by which a client's first attempt is
+told from its retries (`writes/deduplication.py`); 0 means none.
+
+Layout, little endian and with sizes in bytes, after one byte of format version and one byte of command:
 
 * WRITE: operation id (8), old size (4), key length (2), stored length (4), then key, stored item (dynamo.codec; a
   tombstone for a delete) and the reply, as the serialized `WriteReply` that a retried request is answered with.

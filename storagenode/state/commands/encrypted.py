@@ -1,7 +1,10 @@
-"""Encrypted log entries: the format version 2, the command's byte, and an envelope of the whole plain payload.
+"""Encrypts and decrypts the log entries of a table that is encrypted at rest.
+
+A plain payload begins with the format version 1 and a byte that names its command. An encrypted one has the version 2,
+the same command byte, and then an *envelope*: the authenticated ciphertext of the whole plain payload.
 
 The first two bytes are its associated data. A leader encrypts with the last data key of the newest SCHEMA entry before
-it in the log. SCHEMA and SEAL entries hold no items and stay plain.
+it in the log. SCHEMA entries (table definitions) and SEAL entries (splits) hold no items and stay plain.
 """
 
 from __future__ import annotations
@@ -20,7 +23,7 @@ _STAY_PLAIN: Final = (commands.SCHEMA, lineage.SEAL)
 
 
 def encrypt_payload(payload: bytes, cipher: TableCipher) -> bytes:
-    """What the log holds of a payload."""
+    """Return the payload to log: encrypted, unless its command stays plain."""
     if payload[1] in _STAY_PLAIN:
         return payload
     prefix = bytes((ENCRYPTED, payload[1]))
@@ -38,7 +41,7 @@ def decrypt_payload(payload: bytes, keys: ReplicaKeys) -> bytes:
 
 
 def is_encrypted(entry: Entry) -> bool:
-    """Whether the entry's payload is in an envelope."""
+    """Whether the entry's payload is in an envelope. Only NORMAL entries hold commands; the rest are Raft's own."""
     return entry.kind == NORMAL and entry.payload[0] == ENCRYPTED
 
 

@@ -1,6 +1,9 @@
 """The FORGET entry, with which a quiet partition forgets the operation ids of all earlier entries.
 
-It consists of the format version and the command's byte. The named row "forgotten" holds a CRC-32 and the position
+A partition remembers the *operation id* of each recent write, to recognise retries. Only newer writes push old ids out,
+so `upkeep/retry_expiry.py` proposes this entry to free the memory of a partition that gets none.
+
+It consists of the format version and the command's byte. The metadata row "forgotten" holds a CRC-32 and the position
 (u64) of the last such entry. Rows of earlier ids are never loaded again, and later writes delete them a few at a time.
 """
 
@@ -26,6 +29,7 @@ class ForgetCommand(msgspec.Struct, frozen=True):
 def load_forgotten(store: StoreRows) -> int:
     """Return the position of the last applied FORGET entry, or 0. Raises StoreBroken."""
     row = store.meta(_NAME)
+    # `unchecked` verifies and strips the CRC that `checked` has added.
     return 0 if row is None else int.from_bytes(layout.unchecked(row), "little")
 
 

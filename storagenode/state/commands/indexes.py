@@ -1,6 +1,10 @@
 """Log commands for global index rows (INDEX_WRITE), reader cursors (READ) and backfills (TOUCH).
 
-Layout, little endian, after one byte of format version and one byte of command (`commands`):
+A *reader*, such as an index or a stream, follows a partition's changes, and its *cursor* is the log position that it
+has reached. A backfill sends existing items to a new reader: by listing their keys in TOUCH entries or, for the index
+of a large partition, in rounds of sorted *blocks*.
+
+Layout, little endian and with sizes in bytes, after one byte of format version and one byte of command (`codec.py`):
 
 * INDEX_WRITE: source partition (8), its position (8), number of rows (4); for each row length of its key (2), length of
   the stored entry (4), size of the entry that was there (4), key and stored entry (dynamo.codec; none: the row goes).
@@ -19,7 +23,7 @@ import msgspec
 
 INDEX_WRITE, READ, TOUCH = 20, 21, 22
 DONE, LOADING = 1, 2
-"""The stages of a backfill."""
+"""The stages of a backfill. `DONE` is 1, so the flag `done` is packed as it is."""
 
 _FORMAT_VERSION = 1
 _INDEX_WRITE = struct.Struct("<BBQQI")

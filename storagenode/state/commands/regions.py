@@ -1,6 +1,9 @@
 """Log commands for global tables: remote changes, tombstone deletion, clock advances and region cut-offs.
 
-Layout, little endian, after one byte of format version and one byte of command (`commands`):
+A *stamp* is a hybrid logical timestamp; of two regions' writes to an item, the higher one wins. A *tombstone* keeps a
+deleted item's stamp. A region that falls too far behind is *cut off*.
+
+Layout, little endian and with sizes in bytes, after one byte of format version and one byte of command (`codec.py`):
 
 * REGIONAL: life (8) and id (8) of the source partition, its position (8), the clock's stamp (8), number of rows (4);
   for each row length of its key (2), length of the stored item (4), size of the item that was there (4), key and stored
@@ -29,7 +32,10 @@ _CUT_OFF = struct.Struct("<BBH")
 
 
 class SourcePartition(NamedTuple):
-    """A partition in another region. Its id is unique only within `life`, the `since` of that region's replica."""
+    """A partition in another region.
+
+    Its id is unique only within `life`, which identifies one incarnation of that region's replica by its `since`.
+    """
 
     life: int
     partition: int

@@ -1,6 +1,9 @@
 """Log commands for transactions. One entry holds a step's whole effect on the partition, which makes it atomic.
 
-Layout, little endian, after one byte of format version and one byte of command (`commands`):
+In the two-phase commit, PREPARE locks each item with a *mark*, which holds the pending write. COMMIT applies the marks,
+and CANCEL drops them. An *attempt* is one try of a transaction. The *ledger* is the internal table of their outcomes.
+
+Layout, little endian and with sizes in bytes, after one byte of format version and one byte of command (`codec.py`):
 
 * PREPARE: operation id (8), stamp (8), transaction (16), attempt (16), number of items (2); then for each item what a
   commit makes of it (1), its size before and after (4 + 4), length of its key and of its body (2 + 4), key and body;
@@ -73,7 +76,7 @@ class FinishCommand(msgspec.Struct, frozen=True):
 def encode_prepare(command: PrepareCommand) -> bytes:
     """The payload of a PREPARE entry."""
     marks = command.marks
-    first = next(iter(marks.values()))
+    first = next(iter(marks.values()))  # all marks have the same transaction and attempt
     identity = command.operation_id, command.stamp, first.transaction, first.attempt
     parts = [_PREPARE.pack(_FORMAT_VERSION, PREPARE, *identity, len(marks))]
     for key, mark in marks.items():

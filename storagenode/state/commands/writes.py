@@ -1,6 +1,8 @@
 """The log command for several writes, and the two older commands that are read as it.
 
-Layouts, after one byte of format version and one byte of command (`commands`):
+An *operation id* identifies a write across retries, and a *stamp* is a timestamp of the partition's clock.
+
+Layouts, with sizes in bytes, after one byte of format version and one byte of command (`codec.py`):
 
 * WRITES: the fields of `WritesCommand`, in order, as a MessagePack array.
 * GROUP (no longer written), little endian: for each write its operation id (8), old size (4), length of its key and of
@@ -39,12 +41,15 @@ class WritesCommand(msgspec.Struct, array_like=True):
     operation_ids: list[int]
     """The id of each write in the reply, including those that changed nothing. Empty if they share one."""
     shared_id: int = 0
+    """The one operation id of all writes, as in a transaction; 0 if each has its own."""
     transaction: bytes = b""
-    """The key of an idempotency token, if there is one. `payload` and `sizes` are as in `TokenRow`."""
+    """The key of a transaction's idempotency token, if there is one. The next two fields are stored under it."""
     payload: bytes = b""
+    """A hash of the transaction's actions, which tells a repeat from another use of the token."""
     sizes: tuple[int, ...] = ()
+    """For each action, the larger of the item's old and new size."""
     tagged_ids: list[int] = []
-    """Those of the first attempts among the writes. Older versions ignore the field."""
+    """A second id for each write that is a client's first attempt and no retry. Older versions ignore the field."""
 
 
 _encode = msgspec.msgpack.Encoder().encode

@@ -1,6 +1,10 @@
 """Commits and cancels prepared transactions.
 
-They are not deduplicated: their effect depends on earlier entries, so a repeat may matter.
+This is the second phase of a two-phase commit, on a partition's leader. The prepare has locked each item with a *mark*,
+which holds the pending write and names its *attempt*, one try of a transaction. Changes are put *in flight*, so that
+later writes see them before their log entry is applied.
+
+Unlike writes, these requests are not deduplicated: they act on whichever marks exist by then, so a repeat may matter.
 """
 
 from __future__ import annotations
@@ -17,18 +21,22 @@ from trizone.storagenode.state.writes.evaluation import Changed
 
 
 def finish(items: Items, finishes: Sequence[storage_pb2.Finish], wall_ms: int, position: int) -> Propose | Answer:
-    """Decide one cancel, or as many commits as fit into an entry: readers take the changes of an entry as a whole."""
+    """Decide one cancel, or as many commits as fit into the log entry at `position`.
+
+    An entry's size is limited because indexes and other regions take its changes as a whole. If the attempts hold no
+    mark, there is no entry, and the answer only waits for the entries in flight that change these items' marks.
+    """
     held: dict[bytes, Mark] = {}
     depends_on = size = count = 0
     for each in finishes:
         count += 1
         for key in each.keys[:]:
-            mark, since = items.marks.current(key)
+            mark, changed_at = items.marks.current(key)  # the position of an entry in flight, or 0
             if mark is not None and mark.attempt == each.attempt:
                 held[key] = mark
                 size += max(mark.old_size, mark.size)
             else:
-                depends_on = max(depends_on, since)
+                depends_on = max(depends_on, changed_at)
         if size >= GROUP_BYTES_MAX:
             break
     reply, first = storage_pb2.TransactReply(), finishes[0]
@@ -42,7 +50,10 @@ def finish(items: Items, finishes: Sequence[storage_pb2.Finish], wall_ms: int, p
 
 
 def release(items: Items, held: Mapping[bytes, Mark], stamp: int, position: int, *, commit: bool) -> None:
-    """Put the removal of these marks in flight, and with `commit` their writes. CorruptItem changes nothing."""
+    """Put the removal of these marks in flight, and with `commit` their writes.
+
+    All items are read first, so nothing has changed if a damaged one raises CorruptItem.
+    """
     writes = []
     for key, mark in held.items():
         if commit and mark.on_commit is not OnCommit.NOTHING:

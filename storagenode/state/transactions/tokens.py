@@ -2,6 +2,10 @@
 
 A token lasts 10 minutes on the partition's clock. Expiry depends only on the log: every new token deletes a few of
 the oldest expired tokens.
+
+Here `transaction` is the token's key, and is empty if there is no token. Each token has two rows: one under that key,
+and an *age row* under its log position, by which the oldest are found. Times are *stamps* of the partition's clock. A
+*rewind* is a log entry that has set that clock back, and `ClockHistory.ages_from` corrects a time for rewinds.
 """
 
 from __future__ import annotations
@@ -68,7 +72,7 @@ class Tokens:
         if not transaction:
             return None
         if (pending := self._in_flight.get(transaction)) is not None:
-            return pending[1], pending[0]
+            return pending[1], pending[0]  # the map holds (position, row)
         value = self._store.row(layout.token_key(transaction))
         if value is None:
             return None
@@ -77,14 +81,17 @@ class Tokens:
         return None if _has_expired(history, self._latest_position(history, row), row.stamp, now) else (row, 0)
 
     def _latest_position(self, history: ClockHistory, row: TokenRow) -> int:
-        """Place a token before or after the last rewind by its stamp, since its row has no position."""
+        """Return the latest log position at which the token can have been written, since its row does not say.
+
+        A stamp outside the range that the clock has covered since the last rewind must be from before that rewind.
+        """
         applied = self._store.applied()
         if history.rewinds and not make_stamp(history.rewinds[-1].to_ms, 0) <= row.stamp <= applied.stamp:
             return history.rewinds[-1].position - 1
         return applied.position
 
     def earlier_answer(self, transaction: bytes, payload: bytes, now: int) -> Answer | None:
-        """The reply to a repeat of a completed single-partition transaction."""
+        """Return None for an unused token, or else a reply that says whether it had the SAME or OTHER actions."""
         if (found := self.find(transaction, now)) is None:
             return None
         row, depends_on = found
@@ -94,7 +101,7 @@ class Tokens:
         return Answer(reply(earlier=reply.OTHER), depends_on)
 
     def add(self, transaction: bytes, row: TokenRow, position: int) -> None:
-        """The entry proposed at `position` does this transaction."""
+        """Record the token of the transaction that is proposed at `position`."""
         if transaction:
             self._in_flight.put(transaction, position, row)
 
@@ -136,6 +143,7 @@ class TokenUpdates:
                 self._rows[layout.token_key(age.transaction)] = None
 
     def _oldest(self) -> deque[_Age]:
+        """Return the queue that begins with the oldest token: the store's, refilled if empty, or else this batch's."""
         if not self._old and self._old_from is not None:
             with closing(self._store.rows(self._old_from, layout.prefix_end(layout.TOKEN_AGE))) as found:
                 rows = list(islice(found, FORGOTTEN_AT_ONCE_MAX))

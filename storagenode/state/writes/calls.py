@@ -1,4 +1,12 @@
-"""Reads every kind of write request as a list of calls, each with its own operation id and outcome."""
+"""Reads every kind of write request as a list of calls, each with its own operation id and outcome.
+
+This lets `pipeline.py` treat all requests alike. An *operation id* identifies a call across retries. A *group* is a
+request into which a router has merged the calls of several clients.
+
+A `Writes` message holds its writes in two parts. Plain puts and deletes come first, in the parallel lists `keys`,
+`items` and `sizes` (the *columns*). The remaining ones follow in `actions`. `Batch` and `Transact` are older messages,
+and `Prepare` is the first phase of a transaction over several partitions.
+"""
 
 from __future__ import annotations
 
@@ -21,16 +29,16 @@ class WriteCall(msgspec.Struct, frozen=True):
 
 
 def calls_of(request: storage_pb2.Request, part: slice) -> list[WriteCall]:
-    """These of the request's calls. Only groups and batches have more than one."""
+    """Return the slice `part` of the request's calls. Only groups and batches have more than one."""
     operation = getattr(request, request.WhichOneof("operation"))
     match operation:
         case storage_pb2.Put() | storage_pb2.Update() | storage_pb2.Delete():
             return [WriteCall(request.operation_id, (operation,))]
-        case storage_pb2.Writes() if operation.operation_ids:
+        case storage_pb2.Writes() if operation.operation_ids:  # each write is a call of its own
             ids, writes = operation.operation_ids[part], _columns(operation, part)
-            first = max(0, part.start - len(operation.sizes))
+            first = max(0, part.start - len(operation.sizes))  # where `part` begins among the actions
             writes += _actions(operation, slice(first, first + len(ids) - len(writes)))
-            return list(map(WriteCall, ids, zip(writes)))
+            return list(map(WriteCall, ids, zip(writes)))  # `zip` wraps each write in a tuple
         case storage_pb2.Writes(atomic=False):
             return [WriteCall(request.operation_id, _columns(operation) + _actions(operation))]
         case storage_pb2.Prepares():
@@ -42,12 +50,17 @@ def calls_of(request: storage_pb2.Request, part: slice) -> list[WriteCall]:
 
 
 def tags_of(request: storage_pb2.Request, first: int, count: int) -> list[int]:
-    """The tags of `count` calls, from index `first` on."""
+    """Return the tags of `count` calls, from index `first` on.
+
+    A *tag* tells apart first attempts that have the same operation id; a retry has 0. A request carries a tag for each
+    call, or one for all, or none, which stands for 0.
+    """
     tags = request.tags[:]
     return tags[first : first + count] if len(tags) > 1 else (tags or [0]) * count
 
 
 def _columns(writes: storage_pb2.Writes | storage_pb2.Batch, part: slice = _ALL) -> list[ItemWrite]:
+    """Return the plain writes; an empty item is a delete. `keys` may be longer, as it also covers the actions."""
     return [
         PlainPut(key, item, size) if item else storage_pb2.Delete(key=key)
         for key, item, size in zip(writes.keys[part], writes.items[part], writes.sizes[part], strict=False)

@@ -1,4 +1,9 @@
-"""The possible decisions of a partition on the next `calls` of a write request."""
+"""The decisions that a partition's leader can make on a write request.
+
+`PartitionMachine.decide` returns one, and `serving/writes.py` carries it out. A request may hold several *calls*, each
+one write or one transaction. A decision's `calls` says how many of them it covers; the rest are decided next. A
+*position* is an index in the partition's Raft log.
+"""
 
 from __future__ import annotations
 
@@ -27,7 +32,10 @@ class Answer(msgspec.Struct, frozen=True):
     after: int
     throttled: bool = False
     attempts: tuple[str, ...] = ()
-    """The HTTP request ids for which a remembered throttle holds. A client's retry has a new one."""
+    """In a cached throttled answer, the ids of the HTTP requests that got it.
+
+    A duplicate of one of them is throttled again. A client's retry has a new id, and is evaluated afresh.
+    """
     calls: int = 1
 
 

@@ -93,7 +93,11 @@ class Deduplication:
         return own_answer or self._find_answer(call.transaction.single_round_id, "", tag)
 
     def _find_answer(self, operation_id: int, request_id: str, tag: int) -> Repeat | Answer | None:
-        """Look up one operation id. A retry gets the latest answer; a first attempt, which has a tag, may not."""
+        """Look up one operation id. Return its earlier answer, or None if the call must be evaluated.
+
+        A retry (tag 0) gets the latest answer, whether it is logged or only cached. A first attempt gets its own
+        earlier answer if it was resent, or that of its retries if they overtook it. Otherwise it is a new write.
+        """
         position, unwritten = self._position_of(operation_id), self.unwritten.get(operation_id)
         if not position and unwritten.answer is None:
             return None
@@ -104,7 +108,7 @@ class Deduplication:
                 return self._answer_from_log(tagged_id, operation_id, own_position)
             # An attempt that wrote nothing is cached under the plain id, until a later one moves it to its tagged id.
             own_id = operation_id if unwritten.tag == tag else tagged_id
-            if self.unwritten.get(own_id).tag:
+            if self.unwritten.get(own_id).tag:  # this attempt was seen before; an absent record has tag 0
                 if (own := self.unwritten.find(own_id, applied, request_id)) is not None:
                     return own
             elif unwritten.tag or (position and self._was_first_attempt(operation_id, position)):

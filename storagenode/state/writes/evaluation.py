@@ -100,6 +100,7 @@ def decide_update(update: storage_pb2.Update, old: OldItem, table: Table | None 
     actions = tree.decode_update(update.tree) if update.tree else ()
     if old.stored is None and not updates.creates_item(actions):
         return Unchanged()
+    # `before` is a dict, or a `LazyItem` that decodes attributes on demand.
     # The actions work on a dict, which needs only the attributes that they name.
     named = before if type(before) is dict else {name: before[name] for name in _names(update.tree) if name in before}
     try:

@@ -1,4 +1,8 @@
-"""Tracks item collection sizes on the leader, including writes in flight."""
+"""Tracks item collection sizes on the leader, including writes in flight.
+
+An *item collection* is all items with one partition key, whose hash is the start of each of their row keys. A write is
+*in flight* while its log entry is proposed and not yet applied to the store.
+"""
 
 from __future__ import annotations
 

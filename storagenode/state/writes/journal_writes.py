@@ -1,4 +1,9 @@
-"""Writes to a table with a journal. Its partitions only evaluate them, and later get the outcome from the journal."""
+"""Evaluates writes to a table that is strongly consistent across regions, without carrying them out.
+
+Such a table's regions order their writes in a shared log, the *journal*. A partition's leader only computes what a
+write would do, and gets the new rows back later, from the journal. It refuses *direct* writes, which bypass that.
+`PartitionMachine.decide` calls both functions. Their answers need no log entry and wait for none (position 0).
+"""
 
 from __future__ import annotations
 
@@ -18,7 +23,12 @@ REPLY_BYTES: Final = 512 << 10
 
 
 def evaluate(items: Items, request: storage_pb2.Request, applied_schema: Table | None) -> Answer:
-    """What the writes would do. Raises CorruptItem."""
+    """Return each write's result and new row; the row stays empty if nothing would change. Raises CorruptItem.
+
+    Writes are charged and may be throttled, except those flagged as `admitted`: an earlier evaluation has paid for
+    them, or they are the service's own. A request without writes instead asks whether the partition is `occupied` by
+    any item. That is answered only once the schema with the journal is applied.
+    """
     reply, size = storage_pb2.TransactReply(), 0
     if not request.evaluate.actions:
         if applied_schema is None or applied_schema.journal is None:  # the next leader might take a direct write

@@ -21,8 +21,9 @@ IndexRowCosts: TypeAlias = Sequence[tuple[int, bytes, float]]
 
 
 class WriteCost(msgspec.Struct):
-    """`units` are those of the table and its local indexes; with 0 the write is free and never throttled.
+    """The capacity that one write consumes.
 
+    `units` are those of the table and its local indexes; with 0 the write is free and never throttled.
     `index_rows` are known only if the meter `throttles`.
     """
 
@@ -32,16 +33,19 @@ class WriteCost(msgspec.Struct):
 
 
 class WriteMeter:
-    """This base admits everything and counts nothing."""
+    """A meter that admits everything and counts nothing. Its subclass in `capacity/meter.py` has token buckets."""
 
     throttles = False
 
     def admit(self, costs: Sequence[WriteCost], *, records_refusal: bool = True) -> storage_pb2.Failure | None:
-        """Charge all writes of a call, or none and return the failure that throttles them."""
+        """Charge all writes of a call, or none and return the failure that throttles them.
+
+        Without `records_refusal`, a throttle is not counted, because the caller will ask again for the same call.
+        """
         return None
 
     def charge_if_covered(self, keys: Sequence[bytes], units: Sequence[float]) -> bool:
-        """Charge writes that cost nothing in indexes, if that needs no debt. Returns whether it has."""
+        """Charge writes that cost nothing in indexes, if the buckets cover all of them. Return whether they did."""
         return True
 
     def charge_promised(self, cost: WriteCost) -> None:

@@ -1,11 +1,15 @@
 """Remembers a partition's recent operation ids, so that a retried write executes once.
 
-Two generations of 90 s of the partition's own clock (the stamps of its entries): an id is remembered for at least one
-and at most two. Generations begin at whole multiples of 90 s, so that replicas, restarts and snapshots agree on them.
+An *operation id* is the same in every attempt at a write. A client's first attempt also has a *tag*, and is remembered
+under a second, *tagged* id too, so that `deduplication.py` can tell it from a new write that reuses the id.
+
+Ids are kept in two generations, each of which spans 90 s of the partition's own clock (the timestamps of its entries).
+Starting a new one drops the older, so an id is remembered for at least one generation and at most two.
+Generations begin at whole multiples of 90 s, so that replicas, restarts and snapshots agree on them.
 Only writes advance that clock, so a quiet partition forgets its ids by an entry (`upkeep/retry_expiry.py`).
 
-A rewind of the clock forgets nothing, and neither does the return to the time that it left. Any other jump forward
-counts as time that has passed, so a retry across it can execute again.
+Setting the clock back, a *rewind*, forgets nothing, and neither does a jump back to the time before the rewind. Any
+other jump forward counts as time that has passed, so a retry across it can execute again.
 """
 
 from __future__ import annotations
@@ -58,7 +62,7 @@ class _Generation:
         wanted = _ID.pack(operation_id)
         at = bucket.rfind(wanted)
         while at >= 0:
-            if at % _SLOT_BYTES == 0:
+            if at % _SLOT_BYTES == 0:  # otherwise the bytes match by chance, across two fields
                 distance: int = _SLOT.unpack_from(bucket, at)[1]
                 return self.first_position + distance
             at = bucket.rfind(wanted, 0, at + _ID.size - 1)
@@ -68,7 +72,7 @@ class _Generation:
         bucket, wanted = self.buckets.get(operation_id & _BUCKET_MASK, b""), position - self.first_position
         for at in reversed(range(0, len(bucket), _SLOT_BYTES)):
             other, distance = _SLOT.unpack_from(bucket, at)
-            if distance < wanted:
+            if distance < wanted:  # slots are in order of position, so no earlier one can match
                 break
             if distance == wanted and is_tagged(other, operation_id):
                 return True
@@ -106,8 +110,10 @@ class OperationIds:
         return other
 
     def add_all(self, stamp_ms: int, ids: Iterable[int], positions: Sequence[int]) -> None:
-        """These operations were done by the entries at these positions, the last of them stamped `stamp_ms`. Positions
-        never fall. There is at least one id, and none is 0."""
+        """Remember that the entries at these positions did these operations. `stamp_ms` is the time of the last.
+
+        Positions never fall. There is at least one id, and none is 0.
+        """
         if self._rewound_from or stamp_ms < self._generation_ends_ms - 2 * GENERATION_MS:
             self._follow_rewind(stamp_ms // GENERATION_MS)
         current, buckets, first = self._current, self._current.buckets, self._current.first_position
@@ -150,10 +156,13 @@ class OperationIds:
         return self._older.first_position
 
     def _follow_rewind(self, number: int) -> None:
-        """If the clock has gone back or returned, let the current generation last until the end of the next."""
-        if number < self._current.number - 1:
+        """Renumber the current generation if the clock, now in generation `number`, has gone back or returned.
+
+        It then lasts until the end of generation `number + 1`, so the jump itself expires no id.
+        """
+        if number < self._current.number - 1:  # the clock was set back
             self._rewound_from = self._current.number
-        elif number >= self._rewound_from - 1:
+        elif number >= self._rewound_from - 1:  # it is again where it was before the rewind
             self._rewound_from = 0
         else:
             return

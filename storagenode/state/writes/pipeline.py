@@ -10,6 +10,9 @@ several partitions; it stages *marks*, which lock the items, instead of rows.
 The longest *run* of calls that can share an outcome becomes one log entry and one reply. A call that needs an answer of
 its own ends the run without any effect, and is then the first of the next: a retry, a throttled call, a failing
 transaction, or one that meets a damaged item.
+
+A call's *tag* tells a client's first attempt from its retries, which have tag 0 (`deduplication.py`). The second field
+of an `Answer` is the log position that must be committed before it is sent, or 0.
 """
 
 from __future__ import annotations
@@ -84,6 +87,7 @@ class WriteRun:
         has_own_ids = bool(request.writes.operation_ids)
         if has_own_ids and not first and (proposal := self._plain_writes(request.writes)) is not None:
             return proposal
+        # Only a group has a `count`. Its `request_id` lists those of all its calls, separated by spaces.
         (call,), is_group = calls_of(request, slice(first, first + 1)), bool(request.count)
         request_id = request.request_id.split(" ")[first] if is_group else request.request_id
         (tag,) = tags_of(request, first, 1)
@@ -111,6 +115,7 @@ class WriteRun:
         """
         items, stamp, position = self._items, self._stamp, self._position
         keys, bodies, sizes, ids = writes.keys[:], writes.items[:], writes.sizes[:], writes.operation_ids[:]
+        # No item may be written twice, and no body may be empty, which would be a delete.
         is_plain = len(set(keys)) == len(keys) and all(bodies) and items.sizes_suffice(keys, self._brief)
         if not is_plain or self._dedup.knows_any(ids):
             return None
@@ -232,6 +237,7 @@ class WriteRun:
         Writes that change nothing get no entry; their answers are cached for retries.
         """
         writes, transaction, count = self._writes, self._calls[0].transaction, len(self._calls)
+        # Either each write has an operation id of its own, or the run is one call whose writes share one.
         ids, has_own_ids = [call.operation_id for call in self._calls], bool(self._request.writes.operation_ids)
         needs_results = transaction is not None or any(write.detail is not None for write in writes)
         reply = reply_of_all(writes) if needs_results else reply_of_sizes(writes)

@@ -1,4 +1,8 @@
-"""An evaluated write, and the replies that report writes."""
+"""An evaluated write, and the replies that report writes.
+
+`Items.evaluate` makes a `Write`, and `pipeline.py` builds the reply. Despite its name, a `TransactReply` answers any
+request with several writes. It has either a full result for each, or only two lists of the items' old and new sizes.
+"""
 
 from __future__ import annotations
 
@@ -10,9 +14,11 @@ from trizone.storagenode.state.writes.metering import WriteCost
 
 
 class Write(WriteCost):
-    """A write's outcome on the item as it is after the entries up to `depends_on`.
+    """A write's cost and outcome.
 
-    `detail` is its result, unless the sizes say everything. `growth` is that of its item collection, in bytes.
+    `depends_on` is the position of the last unapplied log entry that the outcome rests on, or 0. The reply must wait
+    until that entry is committed. `detail` is the failure or the full reply; it is None for a success that reports only
+    the sizes. `growth` is the change in bytes of the item collection (all items with the same partition key).
     """
 
     old: OldItem

@@ -5,6 +5,9 @@ other writes could then succeed, although the client saw a different result. Thi
 transactions, whatever the cause of the failure.
 
 The cache is in memory and lasts for one leadership term at most. A former leader refuses late duplicates anyway.
+
+An *operation id* is the same in all attempts at a write, but a client may also reuse it for a new write. So each first
+attempt has a *tag*, while retries have 0. `deduplication.py` compares the tags and positions that are recorded here.
 """
 
 from __future__ import annotations
@@ -21,11 +24,11 @@ GENERATION_ANSWERS: Final = 4_096
 GENERATION_BYTES: Final = 1 << 20
 """The count and byte limits of each of the two generations. Bytes matter because replies may contain items."""
 ATTEMPTS_KEPT: Final = 10
-"""Of one throttled operation; the most that an AWS SDK makes by default."""
+"""How many request ids of one throttled operation are kept: the most attempts that an AWS SDK makes by default."""
 
 
 class Unwritten(msgspec.Struct, frozen=True):
-    """What the log lacks of an operation: an answer given before `position`, and the tag of its last first attempt."""
+    """An operation's cached answer, the log's next position at that time, and the tag of its latest first attempt."""
 
     answer: Answer | None = None
     position: int = 0
@@ -36,7 +39,7 @@ _NOTHING: Final = Unwritten()
 
 
 class UnwrittenAnswers:
-    """Operation id → the answer, the latest two generations of them."""
+    """The answers by operation id, in two generations. When the current one is full, it replaces the older."""
 
     def __init__(self) -> None:
         self._current: dict[int, Unwritten] = {}
@@ -49,7 +52,11 @@ class UnwrittenAnswers:
         return self._current.get(operation_id) or self._older.get(operation_id, _NOTHING)
 
     def find(self, operation_id: int, applied: int, request_id: str = "") -> Answer | None:
-        """The cached reply to this operation. It need not wait for entries up to `applied`."""
+        """Return the cached answer to this operation, or None.
+
+        A throttled answer holds only for the HTTP requests that got it, since a client's retry may succeed. An answer's
+        `after` is the log position that it waits for. It becomes 0 once the log is `applied` up to there.
+        """
         known = self.get(operation_id).answer
         if known is not None and known.throttled:
             return known if request_id and request_id in known.attempts else None
@@ -86,7 +93,7 @@ class UnwrittenAnswers:
         self._bytes += size
 
     def expire(self) -> None:
-        """Drop the older generation, unless it has answers from after the previous call."""
+        """Rotate the generations, unless an overflow has done so since the last call. A timer calls this."""
         if not self._has_overflowed:
             self._older, self._current, self._bytes = self._current, {}, 0
         self._has_overflowed = False
