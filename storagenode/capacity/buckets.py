@@ -1,4 +1,9 @@
-"""Token buckets: a partition's own, and those that nodes share under budgets from auto-admin. Pure."""
+"""Token buckets: a partition's own, and those that nodes share under budgets from auto-admin. Pure.
+
+A table's limit holds across all nodes, but no request may wait for another node. So each node keeps its own estimate of
+a *shared* bucket. `reporter.py` sends its usage (`report`) to auto-admin, the control plane, and passes the answer to
+`follow`. That *budget* has the bucket's balance, and the *share* of it that this node may spend.
+"""
 
 from __future__ import annotations
 
@@ -36,7 +41,7 @@ class Bucket:
         self.limit = limit
         self.empty_at = now - seconds
         self.has_budget = self.is_urgent = False
-        self._notify_at = 0.0 if on_use else math.inf
+        self._notify_at = 0.0 if on_use else math.inf  # `on_use` is called once more units than this are consumed
         self._burst_seconds = limit.burst_seconds
         self._on_use = on_use
         self._consumed = self._refused = 0.0
@@ -53,7 +58,7 @@ class Bucket:
 
     def spend(self, units: float, now: float) -> None:
         """Take units, into debt if need be."""
-        if now - self.empty_at > self._burst_seconds:
+        if now - self.empty_at > self._burst_seconds:  # cap the balance at a full bucket
             self.empty_at = now - self._burst_seconds
         self.empty_at += units * self._seconds_per_unit
         self._consumed += units
@@ -61,6 +66,7 @@ class Bucket:
             self._notify(now)
 
     def _notify(self, now: float) -> None:
+        """Call `on_use`, and set when to do so again: once usage becomes urgent, and then not before a report."""
         assert self._on_use is not None
         urgent_at = max(URGENT_PART * self.balance(now), self.limit.rate) * self._share
         self.is_urgent = self._consumed > urgent_at
@@ -68,7 +74,7 @@ class Bucket:
         self._on_use(self)
 
     def spend_promised(self, units: float, now: float) -> None:
-        """Take the units of a write that cannot be refused."""
+        """Take the units of a write that cannot be refused, but only up to `PROMISED_DEBT_SECONDS` of debt."""
         room = (min(now - self.empty_at, self._burst_seconds) + PROMISED_DEBT_SECONDS) / self._seconds_per_unit
         if room > 0:
             self.spend(min(units, room), now)
@@ -90,10 +96,11 @@ class Bucket:
         self._share, self._seconds_per_unit = share, 1 / (self.limit.rate * share)
 
     def report(self, now: float) -> admission_pb2.BucketUsage:
-        """The usage since the last report."""
+        """Return the usage since the last report, and reset it."""
         consumed, refused, self._consumed, self._refused = self._consumed, self._refused, 0.0, 0.0
         self._notify_at, self.is_urgent = 0.0, False
-        assumed_elsewhere = consumed / self._share - consumed  # the other nodes report what they really spent
+        # `spend` has also deducted a guess for the other nodes. Add it back, since they report what they really spent.
+        assumed_elsewhere = consumed / self._share - consumed
         return admission_pb2.BucketUsage(
             name=self.name,
             rate=self.limit.rate,
@@ -107,4 +114,5 @@ class Bucket:
         """Adopt the answer to the last report. It holds until the next answer, however long that takes."""
         self.has_budget = True
         self.set_share(budget.share)
+        # Take the balance as of the report, less what was spent here since.
         self.empty_at = reported_at - budget.balance / self.limit.rate + self._consumed * self._seconds_per_unit

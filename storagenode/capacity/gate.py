@@ -1,4 +1,11 @@
-"""The reads or the writes of one partition: their buckets, their units and a sample of their keys. Pure."""
+"""Throttles and counts either the reads or the writes of one partition. Pure.
+
+A request must pass several token buckets: the table's, the account's and the partition's own. A bucket admits requests
+once the time is past its `empty_at`, and may go into debt. `meters.py` sets a gate's buckets.
+
+The gate also samples keys for the load reports to auto-admin, the control plane. A sampler's `gap` is the weight left
+until its next sample. The gate subtracts from it directly, which saves a call on most requests.
+"""
 
 from __future__ import annotations
 
@@ -12,8 +19,9 @@ from trizone.storagenode.capacity.usage import Units
 
 
 class CapacityGate:
-    """`buckets` maps each bucket to the failure that it causes, and ends with the partition's own.
+    """The buckets and counters of one partition's reads or writes.
 
+    `buckets` maps each bucket to the failure that it causes, and ends with the partition's `own`.
     It is empty without throttling. `on_use` is called at the first use after each report.
     """
 
@@ -36,6 +44,7 @@ class CapacityGate:
         self._keys, self._throttled_keys = KeySampler(random), throttled_keys
         self._now = now
         self._on_use = on_use
+        # Units since the last report. `_refused_here` are those that the partition's own bucket has refused.
         self._consumed = self._refused = self._refused_here = 0.0
 
     def admit(self, key: bytes, units: float) -> storage_pb2.Failure | None:
@@ -90,7 +99,7 @@ class CapacityGate:
     def count_each(self, keys: Sequence[bytes], units: Sequence[float], total: float) -> None:
         """Count several writes. Their keys are visited only if one of them is due as a sample."""
         if self._keys.gap > total:
-            self.count(b"", total)
+            self.count(b"", total)  # no sample is due, so the key is not used
         else:
             for key, each in zip(keys, units, strict=True):
                 self.count(key, each)
@@ -115,7 +124,7 @@ class CapacityGate:
                 sampler.add(key, weight)
 
     def report(self, quota: int) -> admission_pb2.Traffic:
-        """The traffic since the last report, with about `quota` keys."""
+        """Return the traffic since the last report, with about `quota` sampled keys, and reset it."""
         traffic = admission_pb2.Traffic(
             consumed=self._consumed,
             refused=self._refused,

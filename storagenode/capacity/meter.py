@@ -1,7 +1,11 @@
 """Charges and throttles the requests of one partition. Pure.
 
 The leader of a table's partition also charges the buckets of the global indexes that a write changes. So an index
-throttles the write before it is promised, and the index's own partitions accept every row.
+throttles the write before it is accepted, and the index's own partitions accept every row.
+
+A *gate* (`gate.py`) holds the counters of a partition's reads or writes, and maps each of their token buckets to the
+failure that it causes. A bucket admits requests once the time is past its `empty_at`, and may go into debt.
+`meters.py` sets the buckets, and `throttles` if the table has any.
 """
 
 from __future__ import annotations
@@ -19,7 +23,10 @@ from trizone.storagenode.state.writes.metering import CONDITION_FAILED, CONFLICT
 
 
 class PartitionMeter(WriteMeter):
-    """`index_gate(table, row key)` finds the write gate of a global index's partition, if the catalog has it."""
+    """The read gate and the write gate of one partition. It calls `on_use` when it has something to report.
+
+    `index_gate(table, row key)` finds the write gate of a global index's partition, if the catalog has it.
+    """
 
     def __init__(
         self,
@@ -46,7 +53,11 @@ class PartitionMeter(WriteMeter):
         self._page_units = 1.0
 
     def admit_page(self, query: storage_pb2.Query) -> storage_pb2.Failure | None:
-        """The failure that throttles a page before it is read. The last page's cost stands in for its own."""
+        """Return the failure that throttles a page of a Query or Scan before it is read, or None.
+
+        Its cost is not known yet, so a refusal counts that of the last page. A page that another partition began
+        (`admitted`) and the service's own reads (`unmetered`) are never throttled.
+        """
         bucket = self.reads.exhausted()
         if bucket is None or query.admitted or query.unmetered:
             return None
@@ -60,7 +71,10 @@ class PartitionMeter(WriteMeter):
             self.usage.returned_items += reply.count
 
     def admit(self, costs: Sequence[WriteCost], *, records_refusal: bool = True) -> storage_pb2.Failure | None:
-        """See `WriteMeter`."""
+        """Charge all of these writes, or none and return the failure that throttles them.
+
+        Without `records_refusal`, a throttle is not counted, because the caller will ask again for the same writes.
+        """
         if self.throttles:
             now, charges = self._now(), self._charges(costs)
             for gate, key, units in charges:
@@ -68,6 +82,7 @@ class PartitionMeter(WriteMeter):
                     if now <= bucket.empty_at:
                         if not records_refusal:
                             return gate.buckets[bucket]
+                        # Each write counts as refused once. If the gate is our own, `refuse` counts the first.
                         charged = [cost for cost in costs if cost.units]
                         for cost in charged[1:] if gate is self.writes else charged:
                             self.writes.count_refused(bucket, cost.key, cost.units)
@@ -81,7 +96,7 @@ class PartitionMeter(WriteMeter):
         return None
 
     def charge_if_covered(self, keys: Sequence[bytes], units: Sequence[float]) -> bool:
-        """See `WriteMeter`."""
+        """Charge writes that cost nothing in indexes, if no bucket goes into debt. Return whether they were charged."""
         gate, total, now = self.writes, sum(units), self._now()
         if not all(bucket.covers(total, now) for bucket in gate.buckets):
             return False
@@ -91,7 +106,7 @@ class PartitionMeter(WriteMeter):
         return True
 
     def charge_promised(self, cost: WriteCost) -> None:
-        """See `WriteMeter`."""
+        """Charge a write that cannot be refused: an expiry, or a change from another region."""
         if self.throttles:
             now = self._now()
             for gate, _, units in self._charges((cost,)):
@@ -100,11 +115,11 @@ class PartitionMeter(WriteMeter):
         self.writes.count(cost.key, cost.units)
 
     def count_index_row(self, key: bytes, units: float) -> None:
-        """See `WriteMeter`."""
+        """Count a row of this global index. The base table's leader has already charged its buckets."""
         self.writes.count(key, units)
 
     def count_failure(self, error_type: str) -> None:
-        """See `WriteMeter`."""
+        """Count a failed condition or a transaction conflict."""
         self.usage.conditional_check_failed += error_type == CONDITION_FAILED
         self.usage.transaction_conflicts += error_type == CONFLICT
 

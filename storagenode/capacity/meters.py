@@ -1,4 +1,11 @@
-"""A node's meters, and the buckets that the catalog gives them. Pure."""
+"""Creates a node's meters, and keeps their token buckets in line with the catalog's limits. Pure.
+
+A *meter* counts and throttles the requests of one partition, in one *gate* for reads and one for writes. A gate has the
+buckets of its table and its account, and the partition's own. A bucket that several nodes charge is *shared*: it has a
+name, under which auto-admin, the control plane, grants each node a *share* of it in a *budget*.
+
+A global index is stored as a table of its own, whose id is `index.table`.
+"""
 
 from __future__ import annotations
 
@@ -36,7 +43,7 @@ class _Limits:
 
 
 class Meters:
-    """`on_meter_use` and `on_bucket_use` are called when there is something to report.
+    """All meters of a node. `on_meter_use` and `on_bucket_use` are called when there is something to report.
 
     `usages` are by table id. They last as long as their table, so that counters never decrease.
     """
@@ -83,11 +90,12 @@ class Meters:
             if (found := topology.table(table_id)) is None:
                 for known in (self._meters, self._limits, self.usages):
                     known.pop(table_id, None)
-            elif not found.index_of:
+            elif not found.index_of:  # an index is updated with its base table
                 self._follow_table(found)
 
     def _follow_table(self, table: Table) -> None:
-        if table.region:
+        """Rebuild the limits of a base table and its global indexes, and give them to their meters."""
+        if table.region:  # a global table; regions in a `PRESENT` state get every change
             others = (each for each in table.replicas if each.region != table.region)
             self.usages[table.id].set_replicated(any(each.state in PRESENT for each in others))
         ids = table.id, *(index.table for index in table.global_indexes)
@@ -99,10 +107,11 @@ class Meters:
                 self._connect(meter)
 
     def _add_limits(self, table: Table, before: list[_Limits]) -> None:
+        """Create the limits of a table and its global indexes. Buckets from `before` are reused, with their balance."""
         policy, partitions = self._policy, self._topology.partitions_of(table.id)
         buckets = {bucket.name: bucket for each in before for shared in each.shared.values() for bucket in shared}
         on_demand, share = table.billing == "PAY_PER_REQUEST", self._first_share(partitions)
-        for index in (None, *table.global_indexes):
+        for index in (None, *table.global_indexes):  # None stands for the table itself
             table_id, index_name = (index.table, index.name) if index else (table.id, "")
             limits = self._limits[table_id] = _Limits(table, partitions)
             for direction in DIRECTIONS:
@@ -126,7 +135,7 @@ class Meters:
         return max(1, sum(place is not None and place.node == self._node for place in leaders)) / max(1, len(leaders))
 
     def _bucket(self, bucket: Bucket | None, limit: Limit, name: str, share: float) -> Bucket:
-        """`bucket` with this limit, or a new one. One with a `name` is shared."""
+        """Return `bucket` with its limit updated, or a new one if it is None. One with a `name` is shared."""
         if bucket is None:
             on_use = self._on_bucket_use if name else None
             bucket = Bucket(limit, self._policy.initial_burst_seconds, self._now(), name, on_use)
@@ -145,7 +154,8 @@ class Meters:
                 gate.buckets, gate.own = {}, None
                 continue
             name, share = "", 1.0
-            if direction == "Write" and meter.table != limits.table.id:  # all leaders of the base table charge it
+            if direction == "Write" and meter.table != limits.table.id:
+                # An index partition's own write bucket is shared, since all leaders of the base table charge it.
                 name, share = f"partition {meter.partition}", self._first_share(limits.partitions)
             gate.own = self._bucket(gate.own, self._policy.partition_limit(direction), name, share)
             gate.buckets = {**limits.shared[direction], gate.own: limits.hot_partition[direction]}

@@ -1,4 +1,9 @@
-"""Reports a node's usage to auto-admin and fetches its budgets. No request waits for it, and an idle node is silent."""
+"""Reports a node's usage to auto-admin and fetches its budgets.
+
+Auto-admin is the control plane. A table's token bucket is *shared* by all nodes, and a *budget* says how much of it
+this node may spend. A bucket becomes *urgent* when it is spent so fast that its report should not wait. The node runs
+two loops, `renew_budgets` and `report_load`. No request waits for them, and an idle node is silent.
+"""
 
 from __future__ import annotations
 
@@ -78,6 +83,8 @@ class UsageReporter:
             reply = await self._send(admission_pb2.UsageReport(buckets=[bucket.report(now) for bucket in buckets]))
             for bucket, budget in zip(buckets, reply.budgets, strict=False):
                 bucket.follow(budget, now)
+            # Always pause a little, and longer if no answer came. Then wait for the next round, unless a bucket becomes
+            # urgent. After a full report that wait is shorter, because more buckets may be queued.
             await asyncio.sleep(URGENT_SECONDS if reply.budgets else BUDGET_SECONDS)
             await wait_at_most(self._urgent, BUDGET_SECONDS / 5 if len(buckets) == REPORT_ENTRIES else BUDGET_SECONDS)
 
@@ -90,6 +97,7 @@ class UsageReporter:
             await asyncio.sleep(LOAD_SECONDS)
 
     async def _send(self, report: admission_pb2.UsageReport) -> admission_pb2.UsageReply:
+        """Send a report. Return an empty reply if auto-admin has no leader, or the feature is not enabled yet."""
         topology, kind = self._topology(), admission_pb2.UsageReply
         if not topology.enabled(Feature.THROTTLING):
             return kind()

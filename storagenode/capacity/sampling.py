@@ -1,4 +1,8 @@
-"""Samples row keys in proportion to their weight, for one subtraction on most requests. Pure."""
+"""Samples row keys in proportion to their weight, so that load reports show which keys are hot. Pure.
+
+A weight is usually a request's capacity units. The sampler draws a random *gap*, the weight that must pass before the
+next sample. So most requests cost their caller (`gate.py`) only one subtraction.
+"""
 
 from __future__ import annotations
 
@@ -23,10 +27,11 @@ class KeySampler:
     def __init__(self, random: Random) -> None:
         self._random = random
         self._samples: list[tuple[bytes, float]] = []
-        self._mean_gap = self.gap = 0.0
+        self._mean_gap = self.gap = 0.0  # while the mean is 0, every key is recorded
 
     def add(self, key: bytes, weight: float) -> None:
         """Record the key whose weight ended the gap."""
+        # The chance that an exponential gap ends within this weight. Dividing by it makes up for the skipped requests.
         probability = -expm1(-weight / self._mean_gap) if self._mean_gap else 1.0
         self._samples.append((key, weight / probability))
         if len(self._samples) > 2 * SAMPLES:
@@ -34,11 +39,12 @@ class KeySampler:
         self._draw_gap()
 
     def report(self, quota: int) -> admission_pb2.Samples:
-        """At most twice `quota` keys for the traffic since the last report."""
+        """Return at most twice `quota` keys for the traffic since the last report, and start over."""
         if len(self._samples) > 2 * quota:
             self._thin(quota)
         samples, self._samples = self._samples, []
         weights = [weight for _, weight in samples]
+        # Aim at `quota` samples if the traffic stays the same. Exact recording goes on until it needs thinning.
         self._mean_gap = sum(weights) / quota if self._mean_gap else 0.0
         self._draw_gap()
         return admission_pb2.Samples(keys=[key for key, _ in samples], weights=weights)

@@ -1,6 +1,6 @@
 """Per-table usage counters of this node, modelled on CloudWatch's metrics for DynamoDB.
 
-The replica that answers counts; a write counts when it is evaluated.
+A request is counted only on the replica that answers it. A write is counted when the leader evaluates it.
 """
 
 from __future__ import annotations
@@ -30,6 +30,7 @@ class Usage:
     transaction_conflicts: int = 0
     items_expired: int = 0
     is_replicated: bool = False
+    # The values of `replicated_writes` and `writes.consumed` at the last call of `set_replicated`.
     _replicated_before: float = 0.0
     _consumed_before: float = 0.0
 

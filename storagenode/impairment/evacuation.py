@@ -1,4 +1,8 @@
-"""Hands the leaders of an impaired node over to healthy ones."""
+"""Hands the leaders of an impaired node over to healthy ones.
+
+A node is *impaired* if it is much slower than its peers, or its disk is hung or short of space. `monitor.py` then calls
+`step` repeatedly. A *hand-over* is a Raft leadership transfer of one partition to another voter, its *successor*.
+"""
 
 from __future__ import annotations
 
@@ -17,7 +21,7 @@ LAG_ENTRIES_MAX: Final = 64
 
 
 class Evacuation:
-    """A leader stays where it is if no other node would do better."""
+    """Chooses successors and starts the hand-overs. A leader stays where it is if no other node would do better."""
 
     def __init__(self, parts: NodeParts, pressure: Pressure) -> None:
         self._replicas = parts.replicas
@@ -26,7 +30,11 @@ class Evacuation:
         self._pressure = pressure
 
     def step(self, *, for_space: bool) -> bool:
-        """Start hand-overs until a window of them is under way, and return whether any is."""
+        """Start hand-overs until `ELECTIONS_AT_ONCE` are under way, and return whether any is.
+
+        `for_space` says that this node is short of disk space, and so refuses writes.
+        """
+        # `leads` has an entry for each linked peer. If all of them are short of space, none can take over.
         if len(self._peers.short_nodes) == len(self._peers.leads):
             return False
         led = [hosted for hosted in self._replicas if hosted.replica.role == "leader"]
@@ -36,9 +44,11 @@ class Evacuation:
             if moving >= ELECTIONS_AT_ONCE or replica.handing_over:
                 continue
             if ready := self._ready_successors(hosted, for_space=for_space):
-                self._hand_overs.to(hosted, ready[hosted.partition_id % len(ready)])
+                self._hand_overs.to(hosted, ready[hosted.partition_id % len(ready)])  # spreads the partitions
                 moving += 1
-            elif not hosted.locked:  # without writes, no append would tell that a follower has its state again
+            elif not hosted.locked:  # a locked replica lacks its encryption keys
+                # Probe the followers that last reported a missing or unusable store; `not_followed` sends an append.
+                # Without writes, nothing else would reveal that one has recovered and could take over.
                 for voter in filter(partial(self._peers.lacks_state, hosted), replica.elections.successors):
                     hosted.perform(replica.sending.not_followed(voter))
         return moving > 0
@@ -46,13 +56,14 @@ class Evacuation:
     def _ready_successors(self, hosted: HostedReplica, *, for_space: bool) -> list[int]:
         """Return the replicas that could lead at once. A slow one is better than a leader that refuses writes."""
         replica = hosted.replica
-        # Slow links keep many entries in flight.
+        # The log position that a successor must have. A slow node allows more lag: its links keep much in flight.
         least = replica.last_position - (LAG_ENTRIES_MAX if for_space else CAUGHT_UP_ENTRIES)
-        able = self._hand_overs.answering(hosted)
+        able = self._hand_overs.answering(hosted)  # the other voters that answer heartbeats
         healthy = {voter for voter in able if not self._peers.is_impaired(hosted.node_of(voter))}
         ready = [voter for voter in self._pressure.successors(hosted) if (replica.match_of(voter) or 0) >= least]
         best = [voter for voter in ready if voter in healthy]
         if for_space:
             return best or ready
+        # Here `quorum_has_room` only tests whether the voters in `able` form a majority.
         # While every quorum needs this node, a move would gain nothing, and its election would wait for this node.
         return best if quorum_has_room(replica.membership, able.__contains__) else []

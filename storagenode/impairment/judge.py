@@ -2,6 +2,10 @@
 
 An *outlier* is much slower than its peers in other zones. It is impaired once that has lasted, unless another zone
 already is. It returns after a *probation* without symptoms, which doubles each time that it is impaired again.
+
+An *impaired* node hands its leaders to others. It is *sick* while the cause lasts, and stays impaired during the
+probation. `monitor.py` calls `examine` twice a second with the node's *signs*: the delays of its event loop, disk and
+network. Their `suspicions()` are the kinds of `SLOWNESS` whose signs are high enough for clients to notice.
 """
 
 from __future__ import annotations
@@ -36,11 +40,12 @@ class Judge:
 
     def __init__(self, zone: str, impaired_after_s: float) -> None:
         self.reason: Impairment | None = None
+        """Why the node is impaired; None if it is not."""
         self.detail = ""
         self.hung_s = 0.0
         """For how long the disk has hung; 0 if it does not."""
         self.symptom = ""
-        """The measurement by which the node has long been slow, if that does not impair it."""
+        """For operators: describes a lasting slowness that does not impair the node, as when its peers are slow too."""
         self._slow_since: float | None = None
         self._zone = zone
         self._impaired_after_s = impaired_after_s
@@ -93,9 +98,10 @@ class Judge:
         return describe(suspicions[0], found.measured, peers) if has_lasted else ""
 
     def _hung_s(self, found: Examination, now: float) -> float:
-        """Return for how long the disk has hung. That ends with a timely answer, and not with a late one."""
+        """Return for how long the disk has hung, or 0. It counts as hung until a flush takes under `HUNG_AFTER_S`."""
         if self.hung_s and max(found.disk_busy_s, found.measured.disk_s) >= HUNG_AFTER_S:
             return self.hung_s + now - self._examined_at
+        # Two examinations in a row must see the wait.
         # A process that was suspended in the middle of a flush sees a long wait only once.
         was_waiting = self._disk_busy_s >= HUNG_AFTER_S / 2
         return found.disk_busy_s if was_waiting and found.disk_busy_s >= HUNG_AFTER_S else 0.0
@@ -117,12 +123,15 @@ class Judge:
         """
         if self.outlier_s(now) < self._impaired_after_s:
             return False
-        if self.reason in SLOWNESS:
+        if self.reason in SLOWNESS:  # it is already impaired
             return True
         return not any(peer.impairment in SLOWNESS or (peer.outlier_s and peer.zone < self._zone) for peer in peers)
 
     def _must_yield(self, peers: Sequence[PeerState], now: float) -> bool:
-        """Return whether another zone was impaired at the same time, or is sick while this one is only on probation."""
+        """Return whether this node must return to service early, since only one zone may be impaired for slowness.
+
+        It yields to an impaired zone whose name sorts first, and to a lasting outlier if it is only on probation.
+        """
         if self.reason in SLOWNESS and any(peer.impairment in SLOWNESS and peer.zone < self._zone for peer in peers):
             return True
         is_well = self._outlier_since is None and now - self._sick_at >= self._impaired_after_s

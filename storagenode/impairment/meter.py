@@ -1,4 +1,9 @@
-"""Measures a node's disk, event loop and links, from counters that it keeps anyway."""
+"""Measures a node's disk, event loop and links, from counters that it keeps anyway.
+
+`monitor.py` calls `Meter.read` twice a second, and `judge.py` decides from the result whether the node is *impaired*,
+so that its leaders should move. The disk is timed by the log's flushes or, while there are none, by a test write, the
+*probe*. The event loop is timed by how late the heartbeat timer fires, and links by the heartbeats' round trips.
+"""
 
 from __future__ import annotations
 
@@ -24,7 +29,7 @@ class _LoopTotals(NamedTuple):
 
 
 class Meter:
-    """`cpu_seconds` returns the CPU time that the process has used."""
+    """Turns running totals into recent measurements. `cpu_seconds` returns the CPU time that the process has used."""
 
     def __init__(self, parts: NodeParts, cpu_seconds: Callable[[], float]) -> None:
         self.slowest_round_trip_s = 0.0
@@ -42,11 +47,13 @@ class Meter:
     def read(self, now: float) -> Examination:
         """Return the measurements since the last reading."""
         late_share, cpu_share = self._loop_shares(now)
+        # `leads` has the state of this node's heartbeats to each peer.
         round_trips = [
             beats.round_trip_s for beats in self._peers.leads.values() if now - beats.last_answer_at < ANSWER_AGE_MAX_S
         ]
         self.slowest_round_trip_s = max(round_trips, default=0.0)
         disk_s = 0.0 if self._is_ephemeral else max(self._finished_flush_s(), self._flusher.hanging_for())
+        # The shortest round trip counts: only if all links are slow is this node the likely cause.
         measured = Signs(late_share, disk_s, min(round_trips, default=0.0))
         unexplained = measured.without_own_work(cpu_share, self._timer_interval_s)
         return Examination(measured, unexplained, self._flusher.busy_for())

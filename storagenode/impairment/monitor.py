@@ -1,7 +1,12 @@
 """Examines a node twice a second, tells its peers and auto-admin the verdict, and has its leaders moved.
 
-Vitals travel only while some node has a suspicion. That node *asks*, and its peers then beat each other and probe
-their idle disks, so that there is something to compare with. A healthy cluster sends nothing for this.
+A node is *impaired* if its disk is hung or short of space, or if it has long been an *outlier*: much slower than nodes
+in other zones. `meter.py` measures, `judge.py` decides, and `evacuation.py` moves the leaders. A node that is fast
+again stays impaired for a *probation*.
+
+*Vitals* are the measurements that nodes exchange for the comparison. They travel only while some node suspects that it
+is slow. That node *asks*, and its peers then send each other heartbeats and probe their idle disks, so that there is
+something to compare with. A healthy cluster sends nothing for this. `_vitals.own` is what this node sends, or None.
 """
 
 from __future__ import annotations
@@ -74,6 +79,7 @@ class ImpairmentMonitor:
             space.measure(log_is_short=self._flusher.short_of_space)
             if now - self._examined_at >= EXAMINATION_INTERVAL_S:
                 self._examine(now)
+            # Publish if something is wrong, or if the last report is not empty and may have to be withdrawn.
             if self._vitals.report.ByteSize() or space.short or self._judge.reason or self._judge.symptom:
                 self._publish(now)
             for_space = space.short and now - space.short_since >= grace_s
@@ -81,7 +87,11 @@ class ImpairmentMonitor:
             await asyncio.sleep(HAND_OVER_INTERVAL_S if is_moving else CHECK_INTERVAL_S)
 
     def _is_sick(self) -> bool:
-        """Return whether leaders should leave. Peers that get no vitals would hand them back during a probation."""
+        """Return whether leaders should leave.
+
+        Unless the disk is hung right now, that needs the node to be sending vitals. Peers that get none do not know
+        that it is impaired, and would hand the leaders back during its probation.
+        """
         return self._judge.reason is not None and (self._vitals.own is not None or bool(self._judge.hung_s))
 
     def _examine(self, now: float) -> None:
@@ -89,14 +99,16 @@ class ImpairmentMonitor:
         self._examined_at = now
         found = self._meter.read(now)
         self.signs = found.measured
-        self._vitals.age()
+        self._vitals.age()  # forgets the vitals of peers that have fallen silent
         self._vitals.has_clients = self._has_clients()
         peers = self._peers_in_other_zones()
         self._judge.examine(found, peers, now)
+        # A suspicion is a delay that clients would notice, and that the node's own load does not explain.
         is_suspect = self._judge.reason is not None or bool(found.unexplained.suspicions())
         asks = is_suspect or self._meter.slowest_round_trip_s >= FLOORS[Impairment.SLOW_NETWORK]
         is_compared = (asks or self._vitals.is_asked()) and self._topology().enabled(Feature.IMPAIRED_NODES)
         self._vitals.own = self._own_vitals(found, now, asks=asks) if is_compared else None
+        # An outlier needs more nodes to compare with, and so does a node without any linked peer (`leads`).
         if is_compared and is_suspect and (self._judge.outlier_s(now) or not self._peers.leads):
             self._consult_other_zones()
         if self._meter.has_flushed:

@@ -1,4 +1,8 @@
-"""Compares a node's signs of slowness with those of nodes in other zones. Pure."""
+"""Compares a node's signs of slowness with those of nodes in other zones. Pure.
+
+`meter.py` measures the *signs*: the delays of the event loop, the disk and the network. `judge.py` uses these functions
+to decide whether the node is *impaired*, so that the partitions that it leads should move to other nodes.
+"""
 
 from __future__ import annotations
 
@@ -35,6 +39,7 @@ class Signs(NamedTuple):
 
     def without_own_work(self, cpu_share: float, timer_interval_s: float) -> Signs:
         """Return what the node's own load cannot explain. That load would follow its leaders to any other node."""
+        # Estimate one turn of the event loop as a timer's delay: late_share = turn_s / (timer_interval_s + turn_s).
         turn_s = timer_interval_s * self.late_share / max(1 - self.late_share, 0.01)
         waiting_s = TURNS_PER_MEASUREMENT * turn_s
         return Signs(
@@ -54,7 +59,9 @@ class PeerState(NamedTuple):
     zone: str
     signs: Signs
     impairment: str = ""
+    """Why it is impaired; empty if it is not."""
     outlier_s: float = 0.0
+    """For how long it has been much slower than its own peers."""
 
 
 def is_outlier(own: Signs, reason: Impairment, peers: Sequence[PeerState], ratio: float) -> bool:

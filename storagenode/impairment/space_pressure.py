@@ -1,6 +1,10 @@
 """Which writes a leader refuses while disks are short of space, and which replicas have the room to lead instead.
 
 Nodes learn of each other's disks from replication frames, so this works without auto-admin.
+
+A shortage has two degrees. A disk that is *short* (`space.short`, `flusher.short_of_space`, `peers.short_nodes`) is
+down to its reserves, and still takes writes that add no data, such as deletes. Once the log is `full`, or a replica is
+`out_of_space` in its log or its store, it takes no write at all.
 """
 
 from __future__ import annotations
@@ -39,12 +43,13 @@ class Pressure:
         )
 
     def refusal(self, hosted: HostedReplica, *, grows: bool) -> Refusal | None:
-        """Why this leader cannot take a write now; None if it can."""
+        """Return why this leader cannot take a write now, or None if it can. `grows`: the write may add data."""
         if not grows and not hosted.out_of_space:
             return None
         if self._peers.short_nodes and not quorum_has_room(hosted.replica.membership, partial(self._has_room, hosted)):
             return Refusal(reason=Refusal.DISK_FULL)
         if self._space.short or self._flusher.short_of_space or hosted.out_of_space:
+            # If another replica can take over, the router should just retry, and not report a full disk.
             return hosted.not_serving() if self.successors(hosted) else Refusal(reason=Refusal.DISK_FULL)
         if self._log.size > self._space.log_bound:
             return Refusal(reason=Refusal.DISK_FULL, detail=LOG_TOO_LARGE)
@@ -56,12 +61,12 @@ class Pressure:
         return hosted.node_of(replica) not in self._peers.short_nodes
 
     def successors(self, hosted: HostedReplica) -> list[int]:
-        """Live replicas with room that could lead."""
+        """Return the other voters that could lead: they answer, and have room and a usable store."""
         replica = hosted.replica
         able = {voter for voter in self._hand_overs.answering(hosted) if self._has_room(hosted, voter)}
         if self._flusher.full and not quorum_has_room(replica.membership, able.__contains__):
             return []  # this node cannot record its vote, so nobody would win; it can still serve reads
-        able.difference_update(replica.sending.installing_peers)
+        able.difference_update(replica.sending.installing_peers)  # they still need a snapshot
         return [
             voter
             for voter in replica.elections.successors

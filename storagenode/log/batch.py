@@ -1,4 +1,8 @@
-"""The queue of unflushed records, and the batch that one flush writes."""
+"""The queue of unflushed records, and the batch that one flush writes.
+
+`NodeLog` queues each append to the write-ahead log in two forms: the encoded bytes, a *chunk*, and a tuple with the
+same content, a *put*. After the flush, the puts update the log's in-memory index without any decoding.
+"""
 
 from __future__ import annotations
 
@@ -13,13 +17,16 @@ from trizone.storagenode.log.records import frame_record
 EntryPut: TypeAlias = tuple[int, Sequence[Entry]]
 RecordPut: TypeAlias = tuple[int, int, int, int, bytes]
 Put: TypeAlias = EntryPut | RecordPut
-"""How the index learns of a chunk: (partition, entries), or (type, partition, a, b, payload)."""
+"""(partition, entries) for Raft entries, or (type, partition, a, b, payload) for any other record.
+
+`a` and `b` are two numbers whose meaning depends on the type, such as epoch and vote (`records.py`).
+"""
 
 NOT_WRITTEN: Final = (0, 0)
 
 
 class Batch(msgspec.Struct):
-    """The data of one flush. Opaque to the shell, which passes it from `take` to `write` to `written`."""
+    """The data of one flush. The flusher only passes it from `NodeLog.take` to `write` to `written`."""
 
     chunks: list[bytes] = msgspec.field(default_factory=list)
     puts: list[Put] = msgspec.field(default_factory=list)
@@ -59,7 +66,8 @@ class FlushQueue:
     def take(self, size_max: int) -> Batch:
         """Dequeue the longest prefix of at most `size_max` bytes, or a single larger chunk.
 
-        Adjacent records of one partition stay together, so that a crash never leaves a replica half opened.
+        Adjacent records of one partition, other than entries, stay together even beyond that size. Opening a replica
+        takes several, and a crash must never leave it half opened.
         """
         batch = self._batch
         if batch.size <= size_max:
@@ -76,4 +84,5 @@ class FlushQueue:
 
 
 def _belong_together(first: Put, second: Put) -> bool:
+    """Return whether both are a `RecordPut`, the longer tuple, and are of the same partition."""
     return len(first) > 2 and len(second) > 2 and first[1] == second[1]

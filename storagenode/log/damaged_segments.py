@@ -1,4 +1,8 @@
-"""Records damage in the log, so that snapshots cover it and it is trimmed without waiting for followers."""
+"""Records damage in the log, so that snapshots cover it and it is trimmed without waiting for followers.
+
+The log is a series of numbered files, the *segments*, and is trimmed from its oldest end. So only the newest damaged
+segment matters. `snapshots/keeper.py` and `snapshots/trimmer.py` act on it.
+"""
 
 from __future__ import annotations
 
@@ -10,14 +14,14 @@ _log = logging.getLogger(__name__)
 
 
 class DamagedSegments:
-    """`newest` is 0 while none is known."""
+    """The number of the `newest` damaged segment, 0 while none is known, and the `count` of those recorded."""
 
     def __init__(self) -> None:
         self.newest = 0
         self.count = 0
 
     def add(self, error: LogCorrupt) -> None:
-        """A read has found damage."""
+        """Record and log the damage that a read has found, unless this segment or a newer one is already known."""
         if error.segment > self.newest:
             self.newest = error.segment
             self.count += 1

@@ -1,4 +1,12 @@
-"""Writes and reads the frames of the log in its segment files. All calls block."""
+"""Writes and reads the frames of the log in its segment files. All calls block.
+
+This is the disk side of `NodeLog`. Each flush writes one *frame*, a header and a batch of records, at a block boundary
+of a numbered, preallocated file, a *segment*. A segment begins with a *checkpoint* of every partition's state. A full
+one gets a *summary* file with its entries' locations, so that these can later be dropped from memory (*spilled*).
+
+Trimmed segments become *spares*, which are reused with their old bytes still in them. A *reserve* of spares lets the
+log go on when the disk is full. To get rid of old bytes, as after encrypting a table, the log starts a *fresh* segment.
+"""
 
 from __future__ import annotations
 
@@ -29,7 +37,11 @@ CACHED_INDEXES: Final = 4
 
 
 class FrameFiles:
-    """`segment` is being written, `oldest` is the first one kept, and `frames` has each one's frames, in blocks."""
+    """The log's frames on the disk, continued from what recovery has `found`.
+
+    `segment` is being written, and is 0 in an empty log. `oldest` is the first one kept. `frames` maps each segment to
+    the block numbers at which its frames begin; `NodeLog.written` adds those of new batches.
+    """
 
     def __init__(self, segments: Segments, found: Scan) -> None:
         self.segment = found.segment
@@ -47,7 +59,7 @@ class FrameFiles:
         """From this segment on, no file holds anything of an earlier segment. 0: that is not known of any."""
 
     def write(self, batch: Batch) -> None:
-        """As `NodeLog.write`."""
+        """Write and sync a batch, and set its `place`. Raises LogFull, which allows a retry, or LogBroken for good."""
         if self._broken is not None:
             raise LogBroken("the log failed before") from self._broken
         body = b"".join(batch.chunks)
@@ -66,7 +78,7 @@ class FrameFiles:
             raise LogBroken(f"the log cannot be written: {error}") from error
 
     def recycle(self) -> None:
-        """As `NodeLog.recycle`."""
+        """Turn the segments before `oldest` into spares, but delete those before `fresh`. Raises LogBroken."""
         assert self.oldest <= self.segment, "the segment that is being written is never trimmed"
         try:
             for number in [number for number in self._segments.numbers if number < self.oldest]:
@@ -76,7 +88,7 @@ class FrameFiles:
             raise LogBroken(f"the log's folder cannot be written: {error}") from error
 
     def fill_reserve(self) -> None:
-        """As `NodeLog.fill_reserve`."""
+        """Allocate the missing spares, as far as the disk has room. Raises LogBroken."""
         try:
             self._segments.fill_reserve()
         except OSError as error:
@@ -95,7 +107,7 @@ class FrameFiles:
         try:
             file.sync()
         except OSError as error:
-            self._broken = error
+            self._broken = error  # even for lack of space: the kernel may have dropped the pages
             raise
         self._end = align(offset + FRAME_HEADER_BYTES + len(body))
         self._next_batch += 1
@@ -157,7 +169,7 @@ class FrameFiles:
             raise LogTrimmed(f"segment {segment:016x} is gone")
         with suppress(OSError):
             summary = take_in_summary(self._segments.summary(segment) or b"", segment, index)
-        if summary is None or summary[0] != blocks:
+        if summary is None or summary[0] != blocks:  # it is unusable, or lists other frames than the segment has
             index = LogIndex()
             for block in blocks:
                 start, body = self.read(segment, block * BLOCK)

@@ -1,7 +1,10 @@
 """The log's in-memory index: each local partition's latest state and the locations of its entries.
 
 Recovery and normal writing index the same records, so a restart reproduces the state before it.
-A location is one 64-bit number: segment << 32 | byte offset of the record in the segment.
+A *position* is Raft's log index, an *epoch* its term, and a *membership* an encoded set of replicas. A *segment* is one
+numbered file of the log. Every record has two numbers, `a` and `b`, whose meaning depends on its type (`records.py`).
+
+A location, or `place`, is one 64-bit number: segment << 32 | byte offset of the record in the segment.
 
 The log may be as large as the node's data, so only the locations in its newest segments stay in memory. Of the older,
 *spilled* entries the index knows just the segment, whose summary has their locations (`frame_files.py`).
@@ -62,7 +65,7 @@ class Positions:
         """The first position in each segment that has spilled entries, and those segments."""
         self.epochs: list[tuple[int, int]] = []
         """(epoch, its first position here), both rising."""
-        self._epoch = -1
+        self._epoch = -1  # of the last entry; -1 if there is none
         self._void_memberships(first)
 
     @property
@@ -100,12 +103,13 @@ class Positions:
         self.epochs = self.epochs_from(self.first)
         if self.first == self.next:
             self._epoch = -1
+        # Of the memberships before `first`, keep the last: it is still in force.
         while len(self.memberships) > 1 and self.memberships[1][0] < self.first:
             del self.memberships[0]
         return True
 
     def spill_before(self, place: int) -> None:
-        """Keep only the segments of the entries before the start of a segment."""
+        """Spill the entries before `place`, the start of a segment: drop their locations, and note their segments."""
         locations, (starts, segments), at = self.locations, self.spilled, 0
         while at < len(locations) and locations[at] < place:
             segment, _ = segment_and_offset(locations[at])
@@ -148,7 +152,7 @@ class Positions:
         self._epoch = self.epochs[-1][0] if self.epochs else -1
 
     def _turn(self, position: int, epoch: int) -> None:
-        """Make room at `position` for an entry of `epoch`."""
+        """Prepare for an entry that does not simply continue the log: it is out of sequence, or begins an epoch."""
         if position != self.next:
             self._cut(position)
         else:  # what it replaces may have been trimmed, but not the membership that came with it
@@ -158,7 +162,7 @@ class Positions:
         self._epoch = epoch
 
     def _cut(self, position: int) -> None:
-        """Make `position` the next one."""
+        """Drop the entries from `position` on. The caller then sets `next`. Raises UnexpectedRecord for a gap."""
         if self.first == self.next or position < self.first:
             # The first record of a partition whose older segments were trimmed, or a tail that replaces all we have.
             self.restart(position)
@@ -231,7 +235,10 @@ class LogIndex:
         return place
 
     def put_record(self, record_type: int, partition: int, a: int, b: int, payload: bytes) -> None:
-        """A record of any type but ENTRY. Raises UnexpectedRecord if it cannot follow what was put before."""
+        """Index a record of any type but ENTRY. Raises UnexpectedRecord if it cannot follow what was put before.
+
+        `a` counts the node's starts in INCARNATION, and is the replica's id in PARTITION_OPENED and PARTITION_DROPPED.
+        """
         if record_type == records.INCARNATION:
             self.incarnation = a
         elif record_type == records.PARTITION_OPENED:
@@ -244,6 +251,12 @@ class LogIndex:
             self._put_state(record_type, self._replica(partition), a, b, payload)
 
     def _put_state(self, record_type: int, replica: LocalReplica, a: int, b: int, payload: bytes) -> None:
+        """Index a record of one replica's state.
+
+        `a` and `b` are epoch and vote in HARD_STATE, replica and position in MEMBERSHIP_AT, and epoch and position in
+        SNAPSHOT and RESTARTED. The latter is a peer's snapshot that replaces the whole log. MEMBERSHIP is an older
+        record, which holds from position 0.
+        """
         if record_type == records.HARD_STATE:
             replica.hard_state = HardState(a, b)
         elif record_type in (records.MEMBERSHIP, records.MEMBERSHIP_AT):
@@ -267,7 +280,7 @@ class LogIndex:
         """
         unpack_from, entry, header_bytes = records.HEADER.unpack_from, records.ENTRY, HEADER_BYTES
         base = location(segment, offset)
-        partition, put = -1, None
+        partition, put = -1, None  # caches the bound `put` across consecutive entries of one partition
         while start < end:
             length, record_type, kind, _, owner, a, b = unpack_from(body, start)
             following = start + header_bytes + length
@@ -276,13 +289,13 @@ class LogIndex:
             if record_type == entry:
                 if owner != partition or put is None:
                     partition, put = owner, self._replica(owner).positions.put
-                put(b, a, base + start)
+                put(b, a, base + start)  # position, epoch, location
                 if kind == MEMBERSHIP:
                     payload = body[start + header_bytes : following]
                     self._replica(owner).positions.put_membership(b, payload)
             else:
                 self.put_record(record_type, owner, a, b, body[start + header_bytes : following])
-                put = None
+                put = None  # the record may have replaced the replica
             start = following
 
     def _replica(self, partition: int) -> LocalReplica:

@@ -1,5 +1,9 @@
 """The log of a node: everything that its replicas must not forget, in one sequence, one fdatasync per batch.
 
+Appends only queue records. The flusher then calls `take`, `write` and `written` for each batch, which becomes one
+*frame* in a numbered file, a *segment*. A *position* is Raft's log index, and an *epoch* its term. Trimmed segments are
+reused as *spares*, and a *reserve* of spares lets the log go on for a while on a full disk.
+
 Who may call what: `append_*`, `pending`, `take` and `written` belong to the event loop and never block. `write`,
 `read`, `fill_reserve`, `recycle` and `open` block and belong in threads; of `write`, `fill_reserve` and `recycle` one
 runs at a time, and `written` follows a `write` before the next one begins. `forget_before` belongs to the event loop,
@@ -134,7 +138,7 @@ class NodeLog:
     # Appending: cheap, on the event loop.
 
     def open_partition(self, partition: int, replica: int) -> None:
-        """This node now holds `replica` of `partition`; whatever the log held of another replica of it is void."""
+        """Record that this node holds `replica` of `partition`. What the log held of another replica of it is void."""
         if partition not in self._opened or self._opened[partition].replica != replica:
             self._opened[partition] = _Opened(replica, 0)
         self._waiting.add_record(records.PARTITION_OPENED, partition, replica, 0)
@@ -147,7 +151,7 @@ class NodeLog:
         self._waiting.add_record(records.PARTITION_DROPPED, partition, replica, 0)
 
     def append_entries(self, partition: int, entries: Sequence[Entry], framed: bytes | None = None) -> None:
-        """Entries with consecutive positions; positions already in the log are replaced, with all after them.
+        """Queue entries with consecutive positions; positions already in the log are replaced, with all after them.
 
         `framed`: `frame_entries(partition, entries)`, if the caller has it (a follower received it). Raises KeyError
         for a partition that was not opened, ValueError for positions that leave a hole or that a snapshot covers.
@@ -170,7 +174,7 @@ class NodeLog:
         self._waiting.add(data, (partition, entries))
 
     def append_hard_state(self, partition: int, state: HardState) -> None:
-        """The latest epoch and vote. Raises KeyError for a partition that was not opened."""
+        """Queue the latest epoch and vote. Raises KeyError for a partition that was not opened."""
         opened = self._opened[partition]
         before, opened.hard_state = opened.hard_state, state
         assert state.epoch >= before.epoch, "a replica's epoch never decreases"
@@ -178,7 +182,7 @@ class NodeLog:
         self._waiting.add_record(records.HARD_STATE, partition, state.epoch, state.vote)
 
     def append_membership(self, partition: int, position: int, membership: bytes) -> None:
-        """A membership that no entry holds, opaque here, in force after `position`.
+        """Queue an encoded Raft membership that is in force after `position`, and that no log entry holds.
 
         Raises KeyError for a partition that was not opened.
         """
@@ -193,7 +197,7 @@ class NodeLog:
         self._waiting.add_record(records.SNAPSHOT, partition, epoch, position)
 
     def restart_partition(self, partition: int, epoch: int, position: int) -> None:
-        """A durable snapshot from another node replaces the whole log up to and after `position`."""
+        """Record that a peer's durable snapshot at `position` replaces all entries, even the later ones."""
         opened = self._opened[partition]
         opened.last = opened.snapshot = position
         self._waiting.add_record(records.RESTARTED, partition, epoch, position)
@@ -236,16 +240,17 @@ class NodeLog:
         assert blocks[-1] < offset // BLOCK, "a frame follows the previous one"
         blocks.append(offset // BLOCK)
         with self._indexing:
-            if len(blocks) == 2:  # the segment is new
-                self._index.spill(segment)
+            if len(blocks) == 2:  # a new segment: it has only its opening checkpoint and this frame
+                self._index.spill(segment)  # frees the memory of older segments' locations
             self._put(batch, location(segment, offset + FRAME_HEADER_BYTES))
+        # If all is flushed and the last append was a pair (partition, entries), cross-check that partition.
         if not self._waiting and batch.number == self._batches_taken and len(last := batch.puts[-1]) == 2:
             assert self.last_position(last[0]) == self._opened[last[0]].last, "the index ends where the appends did"
 
     def _put(self, batch: Batch, place: int) -> None:
         """Index a batch whose first record is at this location."""
         for chunk, put in zip(batch.chunks, batch.puts, strict=True):
-            if len(put) == 2:
+            if len(put) == 2:  # entries; any other record is (type, partition, a, b, payload)
                 partition, entries = put
                 end = self._index.put_entries(partition, entries, place)
                 assert end == place + len(chunk), "the index and the written bytes agree on each entry's size"
@@ -277,7 +282,7 @@ class NodeLog:
         """
         entries: list[Entry] = []
         room, locations, at = bytes_max, array("Q"), 0
-        while True:
+        while True:  # once for each frame
             if at >= len(locations):
                 locations, at = self._locations(partition, first_position + len(entries))
                 if at >= len(locations):
@@ -289,7 +294,7 @@ class NodeLog:
                 if not (entries and up_to_damage):
                     raise
                 return tuple(entries)
-            while True:
+            while True:  # once for each of the partition's entries in this frame
                 entry = _entry_at(body, offset - start, partition, first_position + len(entries))
                 if entry is None or (entries and len(entry.payload) + HEADER_BYTES > room):
                     return tuple(entries)
@@ -315,6 +320,7 @@ class NodeLog:
                 raise LogTrimmed(f"partition {partition} begins at {positions.first}, not {position}")
             if position >= positions.located:
                 return positions.locations, position - positions.located
+            # Locations before `located` are no longer in memory, so load those of the position's segment.
             segment, end = positions.spilled_run(position)
         there = self._files.index_of(segment).replicas[partition].positions
         return there.locations[position - there.first : end - there.first], 0
@@ -357,7 +363,7 @@ class NodeLog:
         return None if self._is_unwritten(partition) else self._index.replicas[partition].positions.segment_of(position)
 
     def _is_unwritten(self, partition: int) -> bool:
-        """Return whether a partition's opening still waits for its flush. A lazy replica is in use before that."""
+        """Return whether a partition's opening still waits for its flush. A replica may be in use before that."""
         return partition not in self._index.replicas and partition in self._opened
 
     def partitions(self) -> list[int]:
@@ -387,8 +393,12 @@ class NodeLog:
         self._files.recycle()
 
     def begin_afresh(self) -> None:
-        """The next flush starts `fresh_segment` in a new file. Earlier segments are then deleted, not reused."""
+        """Have the next flush start `fresh_segment` in a new file. Earlier segments are then deleted, not reused.
+
+        A reused file keeps its old bytes, which must not stay on the disk once tables are encrypted.
+        """
         self._files.wants_fresh = True
+        # This record changes nothing, but causes that flush.
         self._waiting.add_record(records.INCARNATION, 0, self._index.incarnation, 0)
 
     @property

@@ -7,7 +7,7 @@ A record is a header of 32 bytes, little-endian, and a payload:
 | type             | a          | b        | payload            |
 | ENTRY            | epoch      | position | the entry's bytes  |
 | HARD_STATE       | epoch      | vote     |                    |
-| MEMBERSHIP       | replica    | version  | as below, at 0     |
+| MEMBERSHIP       | replica    | version  | opaque to the log  |
 | PARTITION_OPENED | replica    | 0        |                    |
 | PARTITION_DROPPED| replica    | 0        |                    |
 | SNAPSHOT         | epoch      | position |                    |
@@ -15,9 +15,11 @@ A record is a header of 32 bytes, little-endian, and a payload:
 | RESTARTED        | epoch      | position |                    |
 | MEMBERSHIP_AT    | replica    | position | opaque to the log  |
 
-MEMBERSHIP_AT: in force after that position, 0 for what the partition began with; whatever the log held from there on is
-void. An entry of the kind "membership" is one too, at its own position. MEMBERSHIP is how it was written before members
-could change.
+An *epoch* is Raft's term, and a *position* its log index. INCARNATION counts the node's starts.
+
+MEMBERSHIP_AT holds the partition's set of replicas as of a position; 0 stands for the set that it began with. It voids
+any membership that was recorded at or after that position. An ENTRY of the kind "membership" has the same effect at its
+own position. MEMBERSHIP was written before members could change, and is read as MEMBERSHIP_AT with position 0.
 
 SNAPSHOT: a durable snapshot of this node's covers the log up to there. RESTARTED: one was brought from another node,
 and the local log diverged from it, so the log restarts after that position.

@@ -1,5 +1,8 @@
 """Recovers the log when a node starts.
 
+The log is a series of numbered files, the *segments*. Each flush has written one *frame*: a header and a numbered batch
+of records. `NodeLog.open` calls `scan`, and then `cut_tail`.
+
 Three rules classify an incomplete frame.
 
 1. A frame is started only after its predecessor is durable. An incomplete frame followed by a valid one is therefore
@@ -74,7 +77,7 @@ def scan(segments: Segments, *, machine_crashed: bool) -> Scan:
     for number in numbers:
         if found.segment and number != found.segment + 1:
             raise LogCorrupt(found.segment + 1, 0, "the file is missing")
-        found.index.spill(found.segment)
+        found.index.spill(found.segment)  # frees the memory of older segments' locations
         if number != numbers[-1] and _scan_summary(segments, number, found):
             continue
         data = _read(segments, number)
@@ -120,7 +123,7 @@ def _scan_segment(data: bytes, number: int, found: Scan) -> int:
     offset = 0
     blocks = array("I")
     while (header := parse_frame_header(data, offset, number)) is not None:
-        if not found.segment and not blocks:
+        if not found.segment and not blocks:  # the oldest frame that trimming has left may have any number
             found.next_batch = header.batch
         if header.batch != found.next_batch or not body_is_whole(data, offset + FRAME_HEADER_BYTES, header):
             break

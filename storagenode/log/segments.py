@@ -1,6 +1,9 @@
 """The files of the log: preallocated segments, numbered without gaps, and spares that will become the next ones.
 
 All have the same size, except a segment created for an oversized batch, which is never reused.
+
+A *spare* is an allocated file that only needs renaming: a new one, or a trimmed segment. A full segment may have a
+*summary* file beside it, which spares recovery from reading the segment (`summary.py`).
 """
 
 from __future__ import annotations
@@ -101,6 +104,7 @@ class Segments:
         if self._disk.exists(self._summary_path(number)):
             self._disk.remove(self._summary_path(number))
         is_larger = self._sizes.pop(number, 0) > self._segment_bytes
+        # The last condition does the renaming. The file is deleted if it is not wanted as a spare, or if that fails.
         if is_larger or not reuse or len(self._spares) >= self._reserve + SPARES_KEPT or not self._make_spare(number):
             self._disk.remove(self._segment_path(number))
         self.numbers.remove(number)

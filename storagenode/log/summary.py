@@ -1,7 +1,11 @@
 """Segment summaries: small files that let recovery index a full segment without reading it.
 
-Locations rise with positions, and an entry replaces all after it: so a segment's part of a partition is one run of
-positions at the end, and everything else is the state that the segment ended with. A summary is derived and never
+A *segment* is one file of the node's log, and a *frame* is one flush in it. The log's index maps each partition's Raft
+*positions* to *locations* (segment and offset), and knows the *span* of positions of each epoch (Raft term).
+
+Locations rise with positions, and an entry replaces all after it. So when a segment is full, its entries of a partition
+are that partition's last ones, and are consecutive. The summary holds their locations, and the rest of the partition's
+state as of the segment's end. A summary is derived and never
 synced; one that is missing or damaged costs a reading of the segment. Integers are in the machine's own byte order.
 
     magic u32 | CRC-32 u32 of the rest | segment u64 | next batch u64 | incarnation u64 | frames u32 | partitions u32
@@ -70,7 +74,7 @@ def take_in_summary(data: bytes, segment: int, index: LogIndex) -> tuple[array[i
 def _encode_partition(partition: int, replica: LocalReplica, segment: int) -> list[bytes]:
     positions = replica.positions
     at = bisect_left(positions.locations, location(segment, 0))
-    first_here = positions.located + at
+    first_here = positions.located + at  # `located` is the position of `locations[0]`
     spans = positions.epochs_from(first_here)
     header = _PARTITION.pack(
         partition,
@@ -90,7 +94,7 @@ def _encode_partition(partition: int, replica: LocalReplica, segment: int) -> li
 
 
 def _decode_partition(data: bytes, offset: int, index: LogIndex) -> tuple[int, LocalReplica, int]:
-    """A partition's state after the segment, built on its positions before; and where the next one begins."""
+    """Decode one partition, extending its entries in `index`. Return its id, its state and the next one's offset."""
     fields = _PARTITION.unpack_from(data, offset)
     partition, replica_id, epoch, vote, snapshot_epoch, snapshot_position = fields[:6]
     first, first_here, count, membership_count, span_count = fields[6:]
@@ -106,6 +110,7 @@ def _decode_partition(data: bytes, offset: int, index: LogIndex) -> tuple[int, L
     offset += 8 * count
     before = index.replicas.get(partition)
     positions = before.positions if before is not None and before.replica == replica_id else Positions()
+    # Start over if the partition's log begins in this segment, or if the index has no earlier entry of it.
     if first_here == first or positions.first == positions.next:
         positions.restart(first_here)
     positions.replace(first_here, locations, [(epoch, position) for epoch, position in spans])

@@ -12,7 +12,11 @@ from trizone.replication.membership import Membership
 
 
 def grows_data(request: storage_pb2.Request, schema: Table | None) -> bool:
-    """False for deletes, and for what completes a transaction: without its ledger row, items would stay locked."""
+    """Return whether a write counts as adding data, and so is refused while space is short.
+
+    Deletes do not, and neither does what completes a transaction. That includes all writes to the *ledger*, the
+    internal table that records the outcomes of transactions: without its row there, items would stay locked.
+    """
     kind = kind_of(request)
     return not kind.needs_no_space(getattr(request, kind.field)) and (
         schema is None or schema.internal != ledger.PURPOSE
@@ -20,5 +24,5 @@ def grows_data(request: storage_pb2.Request, schema: Table | None) -> bool:
 
 
 def quorum_has_room(membership: Membership, has_room: Callable[[int], bool]) -> bool:
-    """Whether the replicas with room can commit a write by themselves."""
+    """Return whether the replicas with room are a majority: of both sets of voters during a membership change."""
     return all(2 * sum(map(has_room, voters)) > len(voters) for voters in membership.sets() if voters)

@@ -1,4 +1,9 @@
-"""Measures a node's free space, decides when it is short, and frees space from the trash and the ballast."""
+"""Measures a node's free space, decides when it is short, and frees space from the trash and the ballast.
+
+The disk is *short* once less than its *reserve* (`disk_reserve_bytes`) is free, or writes fail for lack of space. The
+node then refuses writes that add data. The *trash* holds the stores of dropped replicas for a day. The *ballast* is a
+file that only occupies space, and is shrunk in pieces for writes that must succeed; `held` is its present size.
+"""
 
 from __future__ import annotations
 
@@ -28,7 +33,7 @@ _log = logging.getLogger(__name__)
 
 
 class DiskSpace:
-    """`free` and `short` are as of the last `measure`."""
+    """The space on a node's disk. `free` and `short` are as of the last `measure`."""
 
     def __init__(self, settings: StorageNodeSettings, disk: Disk, stores: Stores, clock: Clock) -> None:
         self.free = settings.disk_reserve_bytes
@@ -44,7 +49,7 @@ class DiskSpace:
         self._clock = clock
         self._failure = ""
         self._failed_until = float("-inf")
-        self._requested = 0
+        self._requested = 0  # the largest size that `request` has refused since the trash was last emptied
 
     @property
     def trash_bytes(self) -> int:
@@ -79,6 +84,7 @@ class DiskSpace:
         self.short = bool(cause)
 
     def _cause(self, log_is_short: bool) -> str:
+        """Return why the disk is short of space, or an empty string if it is not."""
         if self.treat_as_full:
             return "the fault disk-full is set"
         if self.free < self._settings.disk_reserve_bytes:
@@ -88,11 +94,15 @@ class DiskSpace:
         return self._failure if self._clock.boottime() < self._failed_until else ""
 
     def write_failed(self, error: Exception) -> None:
-        """A write found no space."""
+        """Record that a write found no space, so that the disk counts as short for a while."""
         self._failure, self._failed_until = str(error), self._clock.boottime() + FAILURE_SECONDS
 
     def request(self, size: int, *, keep_reserve: bool = False, freed: int = 0) -> bool:
-        """Whether `size` bytes fit once `freed` are deleted. If not, the trash makes way for the next attempt."""
+        """Return whether `size` bytes fit once `freed` are deleted. This reserves nothing.
+
+        Without `keep_reserve` they may reach into the reserve, if they leave half of the free space. If they do not
+        fit, `empty_trash` tries to make room for the next attempt.
+        """
         reserve, free = self._settings.disk_reserve_bytes, self.free + freed
         fits = size <= free - (reserve if keep_reserve else min(reserve, free // 2))
         if not fits:

@@ -1,4 +1,8 @@
-"""Lists the stores that began in memory, so that a lost log is noticed although they have left no files."""
+"""Lists the stores that began in memory, so that a lost log is noticed although they have left no files.
+
+A starting node can tell that its log is lost if it finds stores but no log. But a new store stays in memory at
+first. `LmdbStores` therefore lists it here, and counts it among the existing ones.
+"""
 
 from __future__ import annotations
 
@@ -10,7 +14,7 @@ from trizone.cluster.runtime.disk import FULL_ERRORS, Disk
 from trizone.cluster.runtime.files import read_file
 
 _SLOT: Final = struct.Struct("<QQ")
-"""Partition and replica, or zeros."""
+"""Partition and replica, or zeros in a free slot."""
 
 
 class BegunStores:
@@ -25,7 +29,7 @@ class BegunStores:
         content = read_file(disk, path) or b""
         self._count = len(content) // _SLOT.size
         self.slots: dict[tuple[int, int], int] = {}
-        """By (partition, replica)."""
+        """Each store's slot number, by (partition, replica)."""
         self._free: list[int] = []
         for slot, (partition, replica) in enumerate(_SLOT.iter_unpack(content[: self._count * _SLOT.size])):
             if partition:
@@ -49,7 +53,7 @@ class BegunStores:
 
     def _write(self, slot: int, partition: int, replica: int) -> None:
         try:
-            if not slot:
+            if not slot:  # slot 0 is the first ever written, so the folder may not exist yet
                 self._disk.make_directory(self._path.rpartition("/")[0])
             with closing(self._disk.open(self._path, create=True)) as file:
                 file.write_at(slot * _SLOT.size, _SLOT.pack(partition, replica))

@@ -3,6 +3,10 @@
 A store is encrypted from its first row on, or never. The values of `ENCRYPTED_KINDS` are envelopes whose associated
 data is the row's key. It names no partition or replica, because rows move. Row sums cover the plain values.
 
+An *envelope* is an authenticated ciphertext, which a cipher's `seal` makes and `open` decrypts. A row's *kind* is the
+first byte of its key. The *row sum* is the store's checksum over its rows. A table's `TableKeys` are a set with an
+`id`, to whose `data_keys` each rotation adds one.
+
 The row `layout.ENCRYPTION_KEY` marks such a store. It holds an envelope of the row sum (u128), which would confirm a
 guess at an item, and then a CRC-32 and the `KeyRecord` as JSON. So every copy of a store names the keys that open it.
 """
@@ -72,10 +76,11 @@ class ReplicaKeys:
             self._take(KeyRecord(table.schema_version, table.encryption), replaces_others=False)
 
     def learn_stored(self, row: bytes) -> None:
-        """The same for a store's row. If the catalog has a different set of keys, only these can open the store."""
+        """Take the keys that a store's row names. They replace a different set, since only they can open the store."""
         self._take(record_in(row), replaces_others=True)
 
     def _take(self, record: KeyRecord, *, replaces_others: bool) -> None:
+        """Adopt the first record, a newer one of the same set of keys, or with `replaces_others` another set's."""
         known = self.record
         if known is None or (
             record.schema_version > known.schema_version if record.keys.id == known.keys.id else replaces_others
@@ -84,7 +89,7 @@ class ReplicaKeys:
             self.refresh()
 
     def refresh(self) -> None:
-        """The keys may have arrived, or been refused."""
+        """Look up the cipher again, since the key service may have supplied or refused the keys."""
         self.cipher = None if self.record is None else self._find(self.record.keys)
 
     def require(self) -> TableCipher:
@@ -113,7 +118,7 @@ class ReplicaKeys:
     def decrypt_all(
         self, rows: Generator[tuple[bytes, bytes], None, None]
     ) -> Generator[tuple[bytes, bytes], None, None]:
-        """The same for many rows. A scan that has begun keeps its cipher."""
+        """Yield the rows with their plain values. A scan that has begun keeps its cipher."""
         cipher = self.cipher
         with closing(rows):
             for key, value in rows:
@@ -129,7 +134,7 @@ class ReplicaKeys:
     def read_page(
         self, rows: Iterable[tuple[bytes, bytes]], low: bytes, high: bytes, rows_max: int, size_max: int
     ) -> ItemPage:
-        """`Store.read_page` over stored rows. The envelopes' tags cover all that the items' checksums do."""
+        """Decrypt a page of items, up to either limit. Decrypting authenticates them, so no checksum is verified."""
         try:
             return self.require().open_page(islice(rows, rows_max), low, high, codec.SIZE_IN_HEADER, size_max)
         except EnvelopeError as error:

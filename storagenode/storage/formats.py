@@ -50,12 +50,16 @@ def read_format(row: bytes) -> Format:
     """Decode the result of `layout.format_row`. Raises StoreBroken if it is damaged."""
     data = layout.unchecked(row)
     partition, replica = _OWNER.unpack_from(data)
-    versions = data[_OWNER.size :]
+    versions = data[_OWNER.size :]  # pairs of bytes: kind, version
     return Format(partition, replica, {versions[at : at + 1]: versions[at + 1] for at in range(0, len(versions), 2)})
 
 
 def _operation_ids_1(rows: Rows) -> Changes:
-    """Version 1 held an id for each of consecutive positions, 0 where an entry had none."""
+    """Migrate the rows with the ids of recent writes, by which retries are recognised, from version 1.
+
+    Version 1 held a time, and then an id for each of consecutive log positions, 0 where an entry had none. Now each id
+    has its position. A row's key is the position of its first id, which may change, so the old row is deleted.
+    """
     for key, value in rows:
         stamp_ms, *ids = struct.unpack(f"<{len(layout.unchecked(value)) // 8}Q", layout.unchecked(value))
         found = [(id_, at) for at, id_ in enumerate(ids, layout.position_of(key)) if id_]

@@ -57,11 +57,11 @@ def write_packed(reading: Transaction, descriptor: int) -> int:
         rows = iter(cursor)
         while block := list(islice(rows, BLOCK_ROWS)):
             keys, _ = zip(*block, strict=True)
-            if not all(map(lt, (last, *keys), keys)):
+            if not all(map(lt, (last, *keys), keys)):  # each key must exceed the one before it
                 raise StoreBroken("a damaged page has rows out of order")
             last, data = keys[-1], msgspec.msgpack.encode(block)
             row_bytes += (size := len(data))
-            if _BINARY in block[0][1]:
+            if _BINARY in block[0][1]:  # the first row's value serves as a sample of the block
                 frame = compressor.compress(data, compressor.FLUSH_FRAME)
                 data = min(data, frame.ljust(size // 2 + 1, b"\0"), key=len)
             out.write(_SIZES.pack(len(data), size))
@@ -86,7 +86,7 @@ class Unpacker:
     def __init__(self) -> None:
         self.is_complete = False
         self._pending = bytearray()
-        self._skipped = len(PACKED_MAGIC)
+        self._skipped = len(PACKED_MAGIC)  # the bytes of the magic that are still to be skipped
 
     def rows(self, data: bytes) -> list[Row]:
         """Return the rows of the blocks that `data` completes. Raises StoreBroken."""
@@ -98,7 +98,7 @@ class Unpacker:
                 length, size = _SIZES.unpack_from(pending, at)
                 if start + length > len(pending):
                     break
-                self.is_complete, at = not length, start + length
+                self.is_complete, at = not length, start + length  # an empty block ends the copy
                 rows += _unpacked(pending[start:at], size) if length else ()
         self._skipped = max(0, at - len(self._pending))
         del self._pending[:at]
@@ -135,7 +135,7 @@ class LmdbCopy:
         """The next `size` bytes, fewer only at the end."""
         try:
             return self._piped.read(size)
-        except ValueError as error:
+        except ValueError as error:  # the pipe was closed
             raise ReadInterrupted(f"the copy ended early because {self._reason}") from error
         except (OSError, StoreError):
             raise

@@ -3,6 +3,10 @@
 py-lmdb makes two calls wait for every other operation on the environment: a resize, and the abort of a write
 transaction. A copy is such an operation, and it only advances while the event loop reads it. So copies are ended before
 either call; otherwise the loop and the copy would wait for each other.
+
+Commits are not synced. A *checkpoint* is a synced state to return to after a power cut, which a long read transaction
+*pins* so that its pages are not reused (`checkpoints/keeping.py`). It `is_current` if nothing was written since. A
+resize ends all read transactions, so the map grows early, at a moment when that disturbs nothing.
 """
 
 from __future__ import annotations
@@ -121,13 +125,13 @@ class Environment:
         except StoreFull:
             if self.checkpoints is None or not self.checkpoints.is_pinning or self.checkpoints.is_current:
                 raise
-        self.checkpoints.revoke()  # its pages may be enough
+        self.checkpoints.revoke()  # frees the pages that an older checkpoint pins, which may be enough
         return self._write(change, end_scans)
 
     def _write(self, change: Callable[[lmdb.Transaction[bytes]], T], end_scans: Callable[[], None]) -> T:
         with _lmdb_errors():
             file_bytes = self._file_bytes()
-            self._room.keep(file_bytes)
+            self._room.keep(file_bytes)  # preallocates the pages that the file will grow into
             self._grow_if_idle(file_bytes)
             is_repeated = False
             while True:
@@ -136,6 +140,7 @@ class Environment:
                 except lmdb.MapFullError:
                     self._grow_now(end_scans)
                 except lmdb.Error as error:
+                    # A short write usually means a full disk. If the file can grow after all, try once more.
                     if "SHORT_WRITE" not in str(error) or not self._room.can_grow():
                         raise
                     if is_repeated:  # a damaged page can make LMDB write from beyond its buffer
@@ -150,12 +155,12 @@ class Environment:
         write = partial(write_packed, reading) if packed else partial(self._lmdb.copyfd, compact=True, txn=reading)
         copy = LmdbCopy(applied, write, reading.abort, translated)
         if self.checkpoints is not None:
-            self.checkpoints.delays_resize = False  # now the copy does
+            self.checkpoints.delays_resize = False  # the copy now blocks a resize, so revoking would not help
         self._copies = [*(each for each in self._copies if not each.closed), copy]
         return copy
 
     def renamed(self, file: str) -> None:
-        """The environment's file has a new path. The old one may soon belong to another store."""
+        """Record the new path of the environment's file. The old one may soon belong to another store."""
         self._room.path = file
 
     def sync(self) -> None:
@@ -260,7 +265,11 @@ class Environment:
 
 
 def _open(path: str, **options: Any) -> lmdb.Environment:
-    """py-lmdb knows open environments by inode. Closing a deleted one frees its inodes before they are forgotten."""
+    """Open an environment. If py-lmdb takes it for one that is open, wait for those being closed and try again.
+
+    py-lmdb knows open environments by inode. Closing a deleted one frees its inodes before they are forgotten, so a new
+    file may get the same ones.
+    """
     with separate_mappings():
         try:
             return lmdb.open(path, **options)
@@ -282,7 +291,7 @@ def _lmdb_errors() -> Iterator[None]:
 
 
 def _of_read(error: Exception) -> Exception:
-    """A read meets a key of a bad size only in a damaged page."""
+    """Return our error for a failed read. A read meets a key of a bad size only in a damaged page."""
     return StoreBroken(str(error)) if isinstance(error, lmdb.BadValsizeError) else translated(error)
 
 

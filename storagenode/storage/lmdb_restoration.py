@@ -1,4 +1,11 @@
-"""Builds an LMDB store from a copy, beside the store that it will replace."""
+"""Builds an LMDB store from a copy, beside the store that it will replace.
+
+The caller passes each piece of the copy to `decode` and runs the function that it returns. Then it calls `open`, `swap`
+and, in any case, `discard`. A copy has one of two forms (`lmdb_copy.py`): LMDB's own pages, which are written as they
+are, or *packed* rows, which are inserted into a new environment.
+
+A *checkpoint* is the synced state to which a store returns after a power cut. A store without one is then discarded.
+"""
 
 from __future__ import annotations
 
@@ -36,7 +43,10 @@ class LmdbRestoration:
         open_store: Callable[[str, bool], LmdbStore],
         path: str,
     ) -> None:
-        """`folder` is the replica's. The new file is built at `path`, on the same file system."""
+        """Create the new file at `path`, which must be on the same file system as the replica's `folder`.
+
+        `open_store(path, copied)` opens that file as a copy, or creates an empty store if `copied` is False.
+        """
         self._disk = disk
         self._folder = folder
         self._path = path
@@ -76,7 +86,7 @@ class LmdbRestoration:
             allocate_lock_file(self._disk, self._path, is_file=True)
             self._loading = Environment(self._path, FIRST_MAP_BYTES, is_file=True, create=True)
         try:
-            self._loading.write(partial(_append, rows), lambda: None)
+            self._loading.write(partial(_append, rows), lambda: None)  # there are no scans to end before a resize
         except ValueError as error:
             raise StoreBroken(f"in a copy, {error}") from error
 
@@ -111,7 +121,7 @@ class LmdbRestoration:
             try:
                 into.checkpoints.revoke()  # a power cut must not pair its record with the new file
             except StoreError as error:
-                raise error.__cause__ or error from None
+                raise error.__cause__ or error from None  # the underlying OSError, as the other steps here raise
         self._disk.rename(self._path, file)
         into.swap(self._store, file)
 
@@ -140,5 +150,5 @@ class LmdbRestoration:
 
 
 def _append(rows: list[Row], writing: Transaction) -> None:
-    if writing.cursor().putmulti(rows, append=True) != (len(rows), len(rows)):
+    if writing.cursor().putmulti(rows, append=True) != (len(rows), len(rows)):  # (consumed, added)
         raise StoreBroken("a copy has rows out of order")

@@ -193,7 +193,10 @@ class LmdbStore:
         return self._environment.get(key, _verify_meta)
 
     def _verifier_for(self, key: bytes) -> Verify:
-        """Return the check for the neighbours of a key. Beside tallied rows, a damaged item hides nothing."""
+        """Return the check for the neighbours of a key.
+
+        A tally already proves its rows complete. So a read of those need not fail because an adjacent item is damaged.
+        """
         return _verify_meta if key[0] in tallies.GROUPS else self._verify
 
     def _verify(self, key: bytes, stored: bytes) -> None:
@@ -224,7 +227,7 @@ class LmdbStore:
         is_encrypted = self.encrypted or batch.encrypts
         rows = _EncryptedWrites(writing, self.keys) if is_encrypted else writing
         put, replace, pop, tally_changes = writing.put, rows.replace, rows.pop, tallies.TallyChanges()
-        if batch.has_blocks and self._may_append(batch, writing):
+        if batch.has_blocks and self._may_append(batch, writing):  # a bulk load in key order
             moved = self._append(batch, writing, is_encrypted=is_encrypted)
         else:
             for item, value in sorted(batch.items.items()):  # neighbours share pages in the CPU's cache
@@ -241,7 +244,7 @@ class LmdbStore:
                 moved.append((key, row_hash(key, value) - row_hash(key, plain)))
         if is_encrypted:
             row_sum, row = self._sum.encrypted_after(moved, self.keys)
-            if row is not None:
+            if row is not None:  # None without the encryption keys, when the sum is unchanged
                 put(layout.ENCRYPTION_KEY, row)
         else:
             row_sum = self._sum.after(moved)
@@ -275,7 +278,7 @@ class LmdbStore:
         return self._sum.current(self.keys)
 
     def begin_walk(self, *, frozen: bool = False) -> RowWalk:
-        """Start a walk that verifies all rows in slices."""
+        """Start a walk that verifies all rows in slices: as they are now if `frozen`, or else following writes."""
         walk = self._sum.begin_walk()
         if frozen:
             walk.freeze(self._rows_to_walk(walk), self.row_sum())
@@ -285,7 +288,7 @@ class LmdbStore:
         low = walk.low
 
         def read(reading: Transaction) -> Generator[Row, None, None]:
-            if low == ALL[0]:
+            if low == ALL[0]:  # the first slice; `ALL` has the bounds of all keys
                 verify_own_rows(reading, self.keys)
             return reachable_rows(reading, low)
 
@@ -361,7 +364,7 @@ class LmdbStore:
         self._applied, self._sum, other._sum = other._applied, other._sum, self._sum
         self.encrypted = other.encrypted
         self._on_disk().renamed(file)
-        if self._disk is not None:  # the record was revoked, so there is none to read, and nothing here can fail
+        if self._disk is not None:  # the caller has revoked the checkpoint, so no `resume` is needed, which could fail
             self.checkpoints = self._on_disk().keep_checkpoints(self._disk, file.rpartition("/")[0])
 
     def close(self) -> None:
@@ -412,7 +415,7 @@ class LmdbStore:
                         writing.delete(key)
                     else:
                         writing.put(key, value)
-                writing.delete(layout.TALLIED_KEY)
+                writing.delete(layout.TALLIED_KEY)  # makes `_load_applied` compute the tallies again
             writing.put(layout.FORMAT_KEY, ours)
 
         self._environment.write(convert, self._end_walk)

@@ -1,4 +1,9 @@
-"""The folders of a node's stores: where each replica's LMDB environment lies, and the trash for dropped ones."""
+"""The folders of a node's stores: where each replica's LMDB environment lies, and the trash for dropped ones.
+
+This implements `store.Stores`. A new store *begins* in memory and gets its folder only later; a file lists such stores,
+so that a restart can check them against the log. A replacement is built in a *staging* folder, and then renamed into
+place. A *checkpoint* is the synced state to which a store returns after a power cut.
+"""
 
 from __future__ import annotations
 
@@ -73,7 +78,7 @@ class LmdbStores:
         return self._restoration(partition, replica, f"{self._staging}/{partition:016x}-{replica:016x}-{RESTORED_FILE}")
 
     def stage(self, partition: int, replica: int) -> LmdbRestoration:
-        """Start a store outside the replica's folder."""
+        """Start building a store as `restore` does, but under another file name, so that both can run at once."""
         self._disk.make_directory(self._staging)
         return self._restoration(partition, replica, f"{self._staging}/{partition:016x}-{replica:016x}.mdb")
 

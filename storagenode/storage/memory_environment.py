@@ -63,6 +63,7 @@ class _Cursor:
         return self.key(), self.value()
 
     def delete(self) -> None:
+        """Delete the current row, which leaves the cursor on the next one, as in LMDB."""
         self._rows.pop(self._keys.pop(self._at))
 
     def iterprev(self, *, values: bool = True) -> Iterator[Any]:

@@ -1,4 +1,9 @@
-"""An in-memory store with the same rows in a sorted map, for replicas that keep no store on disk, and for tests."""
+"""An in-memory store with the same rows in a sorted map, for replicas that keep no store on disk, and for tests.
+
+It implements `store.Store`, and mirrors `lmdb_store.py`. A *whole key* begins with a byte for the kind of row
+(`layout.py`). The *row sum* is an additive checksum that every write updates, and a *walk* recomputes it in slices to
+find damage (`row_sums.py`). A `frozen` walk sees the rows of one moment, and a `void` one was cancelled.
+"""
 
 from __future__ import annotations
 
@@ -84,9 +89,11 @@ class MemoryStore:
             # Copy on write: open scans keep the old rows.
             self._rows, self._keys, self._open_scans = dict(self._rows), list(self._keys), 0
         summed = {key: value for key, value in changes if is_summed(key)}
+        # By how much each row changes the row sum.
         moved: Moved = [(key, row_hash(key, value) - row_hash(key, self.row(key))) for key, value in summed.items()]
         if self.encrypted or batch.encrypts:
             changes = [(key, None if value is None else self.keys.encrypt(key, value)) for key, value in changes]
+            # `row` holds the encrypted sum. Without the encryption keys it is None, and the old one stays.
             after, row = self._sum.encrypted_after(moved, self.keys)
             changes.append((layout.ENCRYPTION_KEY, row or self._rows[layout.ENCRYPTION_KEY]))
             self.encrypted = True
@@ -113,7 +120,7 @@ class MemoryStore:
         return walk
 
     def walk_slice(self, walk: RowWalk, rows_max: int) -> Callable[[], None]:
-        """The next slice of a walk."""
+        """Return a function that checks the walk's next slice."""
         walk.begin()
         if walk.frozen is not None:
             return partial(walk.take, walk.frozen.rows, rows_max)
@@ -172,7 +179,7 @@ class MemoryStore:
         self._size, self.encrypted = other._size, other.encrypted
 
     def close(self) -> None:
-        """The rows stay."""
+        """Cancel the running walks. The rows stay."""
         self._sum.void()
 
     def _plain(self, rows: Generator[tuple[bytes, bytes], None, None]) -> Generator[tuple[bytes, bytes], None, None]:
@@ -186,7 +193,7 @@ class MemoryStore:
             for at in range(last - 1, first - 1, -1) if reverse else range(first, last):
                 yield keys[at], rows[keys[at]]
         finally:
-            if keys is self._keys:
+            if keys is self._keys:  # otherwise a write has copied the rows and reset the count
                 self._open_scans -= 1
 
     def _put(self, key: bytes, value: bytes | None) -> None:
@@ -201,12 +208,14 @@ class MemoryStore:
             del self._keys[bisect_left(self._keys, key)]
 
     def _forget_changes(self, position: int, rows_max: int) -> None:
+        """Delete the oldest rows of past changes up to this log position, at most `rows_max` of them."""
         first = bisect_left(self._keys, layout.CHANGE)
         last = bisect_left(self._keys, layout.change_key(position + 1))
         for key in self._keys[first : min(last, first + rows_max)]:
             self._put(key, None)
 
     def _forget(self, position: int) -> None:
+        """Delete some of the oldest rows of operation ids, which recognise retries, that end before this position."""
         first = bisect_left(self._keys, layout.OPERATION_IDS)
         oldest = self._keys[first : first + layout.FORGOTTEN_ROWS_MAX]
         for key in oldest:

@@ -2,6 +2,9 @@
 
 The copy advances in short steps and holds no read transaction between them. The source may be written between steps
 if each of its writes is passed to `mirror`. The targets then always equal the source up to the copy's cursor.
+
+`splits/live_copy.py` calls `step` until the copy is `complete`. A row's *kind* is the first byte of its key. A store's
+*row sum* is the sum of its rows' hashes, so the targets' sums must add up to the source's, which `verify` checks.
 """
 
 from __future__ import annotations
@@ -53,7 +56,7 @@ class RangeCopy:
         self._targets = targets
         self._kinds = frozenset(kinds)
         self._cursor = max(_FIRST, min(self._kinds))
-        self._shared_sum = 0
+        self._shared_sum = 0  # of the rows that go to every target, which `verify` must count only once
 
     @property
     def complete(self) -> bool:
@@ -87,6 +90,7 @@ class RangeCopy:
             raise SourceDamaged("its rows are not those that were written")
 
     def _read(self, rows_max: int, size_max: int) -> tuple[list[_Row], int, bytes]:
+        """Return the next verified rows, their bytes, and the new cursor."""
         rows: list[_Row] = []
         size = 0
         for kind in sorted(kind for kind in self._kinds if kind >= self._cursor[:1]):
@@ -100,6 +104,7 @@ class RangeCopy:
         return rows, size, _END
 
     def _write(self, rows: list[_Row], mirrored: WriteBatch | None) -> None:
+        """Write rows to their targets; None deletes one. `mirrored` is the source's batch, or None for a step."""
         shared = {key: value for key, value in rows if key[:1] not in KEYED}
         for key, value in shared.items():
             if is_summed(key):
@@ -109,18 +114,20 @@ class RangeCopy:
             low, high = keys.low, keys.high
             owned = {key: value for row_key, key, value in keyed if low <= row_key < high}
             batch = WriteBatch(self._counted(store, owned, replaces=mirrored is not None), rows=owned | shared)
-            if mirrored is not None:
+            if mirrored is not None:  # repeat the source's garbage collection
                 batch.forget_operation_ids_before = mirrored.forget_operation_ids_before
                 batch.forget_changes_to = mirrored.forget_changes_to
-                batch.passed_changes = 2 * len(mirrored.changes) + mirrored.passed_changes  # `changes_to_forget`
+                # With this, `layout.changes_to_forget` lets the target delete as many old changes as the source.
+                batch.passed_changes = 2 * len(mirrored.changes) + mirrored.passed_changes
             forgets = batch.forget_changes_to and layout.CHANGE in self._kinds
             if batch.rows or forgets or batch.applied != store.applied():
                 store.write(batch)
 
     def _counted(self, store: Store, rows: dict[bytes, bytes | None], *, replaces: bool) -> Applied:
-        """The counts of `store` once it has these rows."""
+        """Return the counts of `store` once it has these rows. `replaces`: it may already have some of the keys."""
         before = store.applied()
         indexes = before.indexes or (IndexCount(),) * len(self._source.applied().indexes)
+        # [rows, bytes] of the table at number 0, and then of each local index.
         counts = [[before.items, before.size], *map(list, indexes)]
         for key, value in rows.items():
             if (number := layout.index_number(key)) is None:

@@ -6,6 +6,10 @@ all unlocked replicas at the same position. It also matches a full scan, unless 
 
 For items and local index entries it covers only the key and header. The header's checksum covers the rest, so large
 items cost no more than small ones.
+
+A store computes its new sum with `RowSum.after`, and calls `RowSum.take` once the write has succeeded. A `RowWalk` is
+the full scan. A *whole key* begins with one byte for the kind of row (`layout.py`). A *locked* replica lacks its
+encryption keys, and stores log entries unapplied (*deferred*).
 """
 
 from __future__ import annotations
@@ -83,15 +87,15 @@ def verify_row(key: bytes, value: bytes) -> None:
         codec.opened(key[1:], value)
         if kind == _TOMBSTONE and len(value) > codec.HEADER_SIZE:  # the checksum omits the kind
             raise StoreBroken("an item stands among the tombstones")
-        if kind != _TOMBSTONE and value[1] & codec.TOMBSTONE:
+        if kind != _TOMBSTONE and value[1] & codec.TOMBSTONE:  # the header's second byte has the flags
             raise StoreBroken("a tombstone stands among the items")
     elif kind == layout.CHANGE[0]:
         decode_change(value)
     elif kind == layout.META[0]:
         if not (key.startswith(_UNCHECKED_META) or key in layout.OWN_KEYS):
             raise StoreBroken("a row has an unknown name")
-    elif kind != layout.EXPIRY[0] or value:
-        layout.unchecked(value)
+    elif kind != layout.EXPIRY[0] or value:  # an intact expiry row is empty, and has no checksum
+        layout.unchecked(value)  # raises if the CRC is wrong
 
 
 class FrozenRows(NamedTuple):
@@ -123,8 +127,11 @@ class RowWalk:
     """If set, the walk checks these rows, and ignores later writes."""
     _sum: int = 0
     _through: bytes = b""
+    """The last key of the slices that have ended."""
     _during: Moved | None = None
+    """The writes since the running slice began; None between slices."""
     _slice: tuple[bytes, int, bool] = (b"", 0, False)
+    """What `take` leaves for `end`: the slice's last key, its sum, and whether it was the last slice."""
 
     @property
     def low(self) -> bytes:
@@ -185,7 +192,7 @@ class RowWalk:
             self._settle(key, change)
 
     def moved(self, changes: Moved) -> None:
-        """Rows were written."""
+        """Account for a write. During a slice this is put off, since it is not yet known how far that will get."""
         if self.frozen is not None:
             return
         if self._during is not None:
@@ -195,6 +202,7 @@ class RowWalk:
             self._settle(key, change)
 
     def _settle(self, key: bytes, change: int) -> None:
+        """Add a row's change if the walk has passed it. Otherwise a later slice reads its new value."""
         if self.whole or key <= self._through:
             self._sum += change
 
@@ -212,7 +220,7 @@ class RowSum:
     """The kept sum of one store, and the walks that follow its writes."""
 
     def __init__(self, value: int = 0, encrypted: bytes | None = None) -> None:
-        """`encrypted`: the row `layout.ENCRYPTION_KEY`. Then `value` is of no use before `current` was called."""
+        """Start from `value`, or from the `encrypted` row with the sum, which `current` decrypts on first use."""
         self.value = value
         self._encrypted = encrypted
         self._walks: WeakSet[RowWalk] = WeakSet()
@@ -224,7 +232,10 @@ class RowSum:
         return self.value
 
     def encrypted_after(self, changes: Moved, keys: ReplicaKeys) -> tuple[int, bytes | None]:
-        """As `after`, with the new row `layout.ENCRYPTION_KEY`. Without keys only deferred entries are written."""
+        """Return the sum after these changes, and the new value of the row `layout.ENCRYPTION_KEY` that holds it.
+
+        A locked replica writes only deferred entries, which are not summed. The row is then None, and stays as it is.
+        """
         if keys.cipher is None and not changes:
             return self.value, None
         self.current(keys)
@@ -247,7 +258,7 @@ class RowSum:
         return (self.value + sum([change for _, change in changes])) % MODULUS
 
     def take(self, value: int, changes: Moved) -> None:
-        """These changes are written; `value` is what `after` gave."""
+        """Adopt the `value` that `after` gave, now that these changes are written, and tell the running walks."""
         self.value = value
         if self._walks:
             for walk in self._walks:
@@ -257,7 +268,7 @@ class RowSum:
 def load_sum(store: _OpenedStore, position: int) -> RowSum:
     """The sum of a store that has just been opened at `position`. Raises StoreBroken."""
     if (encrypted := store.row(layout.ENCRYPTION_KEY)) is not None:
-        record_in(encrypted)
+        record_in(encrypted)  # raises if the row's plain part is damaged
         return RowSum(0, encrypted)
     kept = layout.decode_sum(store.row(layout.SUM_KEY), position)
     return RowSum(sum_of(store.rows(*ALL)) if kept is None else kept)

@@ -3,6 +3,8 @@
 Linux caches one large write as one folio (on ext4 since 6.16), and every later write into it visits all its pages. LMDB
 writes new pages together and later rewrites single ones, which nearly doubles commit time in a large table. The space
 that a file grows into is therefore first put into the cache as single pages.
+
+The *ballast* is a file with which the node reserves space, and which it shrinks for essential writes on a full disk.
 """
 
 from __future__ import annotations
@@ -17,13 +19,13 @@ from trizone.cluster.runtime.local_disk import LocalDisk
 from trizone.cluster.system.files import cache_single_pages
 
 ROOM_BYTES: Final = 2 << 20
-"""Prepared at a time, once a file has half of that."""
+"""How far ahead pages are prepared. That starts once a file has half this size, and repeats when half is left."""
 FREE_BYTES_MIN: Final = 32 << 20
 """With less free space nothing is allocated ahead: a few stores would use up the ballast."""
 
 
 def write_pages(file: File, offset: int, data: bytes) -> None:
-    """As `file.write_at`, each page by itself."""
+    """Write `data` at `offset`, with a separate call for each page."""
     at, end = offset, offset + len(data)
     while at < end:
         until = min(end, at - at % mmap.PAGESIZE + mmap.PAGESIZE)
@@ -41,7 +43,7 @@ class RoomAhead:
         """`path`: the environment's file."""
         self.path = path
         self._descriptor: int | None = None
-        self._end = 0
+        self._end = 0  # the offset up to which pages are prepared
 
     def keep(self, used: int) -> None:
         """Ensure cached pages after the first `used` bytes, a multiple of the page size."""
@@ -59,6 +61,7 @@ class RoomAhead:
         """Whether the disk has plenty of space, and no quota keeps the file from taking some."""
         with suppress(OSError), closing(LocalDisk().open(self.path)) as file:
             if LocalDisk().free(os.path.dirname(self.path)) > 8 * FREE_BYTES_MIN:
+                # Only a trial write reveals a quota.
                 size = file.size()
                 try:
                     file.write_at(size, bytes(ROOM_BYTES))
@@ -68,7 +71,7 @@ class RoomAhead:
         return False
 
     def close(self) -> None:
-        """Nothing is written any more."""
+        """Close the file, if it was opened."""
         if (descriptor := self._descriptor) is not None:
             self._descriptor = None
             os.close(descriptor)

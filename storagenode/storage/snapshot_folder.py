@@ -5,6 +5,9 @@
 
 The name of an encrypted store's snapshot ends in `-e`, so that it can replace a plain one of the same position.
 
+A snapshot is a copy of a replica's store as of one position of its log. A writer calls `begin`, writes the chunks,
+calls `finish`, and registers the result with `add`.
+
 All calls except `newest` block. A partition has one snapshot writer at a time. Several tasks may remove snapshots, so
 one may disappear just before it is read.
 """
@@ -68,7 +71,10 @@ class Snapshot:
         return self.manifest.replica == self.replica
 
     def is_installed(self, recorded_position: int) -> bool:
-        """False for a download that the log does not record yet. It would put the store ahead of the log."""
+        """Return whether a store may be restored from it, given the last snapshot position that the log records.
+
+        A download that the log does not record yet would put the store ahead of the log.
+        """
         return self.own or self.position <= recorded_position
 
 
@@ -201,7 +207,7 @@ class SnapshotFolder:
         return snapshot
 
     def read(self, snapshot: Snapshot) -> SnapshotReader:
-        """Its data. Raises OSError, FileNotFoundError if it was removed meanwhile."""
+        """Open a snapshot's data. Raises OSError, FileNotFoundError if it was removed meanwhile."""
         return SnapshotReader(snapshot, self._disk.open(f"{self._folder}/{snapshot.name}{_DATA}"))
 
     def verify(self, snapshot: Snapshot) -> None:
@@ -254,6 +260,7 @@ class SnapshotFolder:
         except OSError as error:
             if not is_out_of_space(error):
                 raise
+            # Even removing a file can fail on a full disk, so free the space by emptying them.
             for path in filter(self._disk.exists, (manifest, data)):  # the next start deletes empty files
                 with contextlib.closing(self._disk.open(path)) as file:
                     file.truncate(0)

@@ -5,8 +5,9 @@
     if the data is packed, the bytes of its rows u64
 
 Integers are little-endian. The replica is the one whose store was copied; a snapshot that was fetched from another node
-keeps its name there. The data is a copy of the store, in one of the forms of `lmdb_copy`. Items, operation
-ids, schema and everything else that apply keeps are rows in it.
+still names that node's replica. The data is a separate file with a copy of the whole store, in one of the forms of
+`lmdb_copy`: *paged*, which is LMDB's own file, or *packed*, which has only the rows. Position, epoch and membership are
+Raft's index, term and set of replicas at that state.
 """
 
 from __future__ import annotations
@@ -22,7 +23,7 @@ MAGIC: Final = b"TzS\x01"
 ENCRYPTED_MAGIC: Final = b"TzS\x02"
 """The same form, for the copy of an encrypted store."""
 _MAGICS: Final = (MAGIC, ENCRYPTED_MAGIC, b"TzS\x03", b"TzS\x04")
-"""The last two stand for the first two if the data is packed."""
+"""Indexed by 2 * packed + encrypted."""
 CHUNK_BYTES: Final = 256 << 10
 """The unit of writing, checking, reading and sending. One chunk blocks the event loop for under a millisecond."""
 

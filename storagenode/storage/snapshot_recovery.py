@@ -1,4 +1,8 @@
-"""Describes a recovered log for the core, and handles a snapshot that cannot be restored after a start."""
+"""Helps to reopen replicas at a start: describes their recovered logs, and handles snapshots that fail to restore.
+
+The *core* is the Raft implementation in `trizone.replication`. A *position* is Raft's log index, and an *epoch* its
+term. A *span* is (epoch, its first position). The membership at position 0 is the one that the partition began with.
+"""
 
 from __future__ import annotations
 
@@ -18,14 +22,15 @@ _log = logging.getLogger(__name__)
 def log_summary(found: RecoveredReplica) -> LogSummary:
     """Summarize a recovered, possibly trimmed log for the core. Raises LogBroken.
 
-    The core needs the epoch before its first position. If neither a snapshot nor the log has it, the first entry serves
-    as the base.
+    The core needs the epoch of the entry just before its first position. A snapshot that ends there supplies it.
+    Otherwise the log is reported to begin one entry later, so that its real first entry supplies it.
     """
     first, spans = found.first_position, found.epochs
     memberships = tuple((position, Membership.decode(data)) for position, data in found.memberships if position)
-    if first == 1:
+    if first == 1:  # nothing was trimmed
         return LogSummary(found.last_position, spans, 1, memberships=memberships)
     if first - 1 == found.snapshot_position:
+        # The snapshot's span goes first, and replaces the log's first span if that has the same epoch.
         rest = spans[1:] if spans and spans[0][0] == found.snapshot_epoch else spans
         begin = (found.snapshot_epoch, first - 1)
         return LogSummary(found.last_position, (begin, *rest), first, memberships=memberships)
@@ -35,7 +40,7 @@ def log_summary(found: RecoveredReplica) -> LogSummary:
 
 
 def founding_membership(found: RecoveredReplica) -> Membership:
-    """The log's base membership, if the log records it."""
+    """Return the membership that the partition began with, or UNKNOWN if the log does not record it."""
     return next((Membership.decode(data) for position, data in found.memberships if not position), UNKNOWN)
 
 

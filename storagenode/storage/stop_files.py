@@ -1,5 +1,8 @@
 """Files that record how the node last stopped, and so whether its stores can be trusted.
 
+Each store is an LMDB *environment* that commits without syncing. It survives a crash of the process, but not the loss
+of the page cache. It must then return to its last synced state, its *checkpoint*, or be rebuilt.
+
 `boot` holds the id of the boot in which the node last ran. `clean` means that everything was synced after the last
 write. `starts` counts consecutive runs that ended early, because LMDB may abort the process on a damaged page. Each run
 follows this order:
@@ -24,7 +27,7 @@ from trizone.storagenode.storage.store import StoreBroken, StoreError, Stores
 
 _BOOT: Final = "boot"
 _MOUNT: Final = "mount"
-"""Beside `boot`: a volume that was detached has lost its page cache, although the machine kept running."""
+"""Holds the id of the mount. A volume that was detached has lost its page cache, although the machine kept running."""
 _CLEAN: Final = "clean"
 _STARTS: Final = "starts"
 STEADY_SECONDS: Final = 5.0
@@ -49,7 +52,7 @@ class LastStop(Enum):
 
 
 def last_stop(disk: Disk, directory: str) -> LastStop:
-    """Read the files; changes nothing."""
+    """Return how the node last stopped. This changes no file."""
     if disk.exists(f"{directory}/{_CLEAN}"):
         return LastStop.CLEAN
     boot_id = read_file(disk, f"{directory}/{_BOOT}")
@@ -69,7 +72,10 @@ def count_start(disk: Disk, directory: str, stop: LastStop) -> None:
 
 
 def record_steady(disk: Disk, directory: str) -> None:
-    """This run lasted `STEADY_SECONDS`, or met an error of the disk. Needs no space itself."""
+    """Reset the count of failed starts, which needs no disk space.
+
+    Call it once the run has lasted `STEADY_SECONDS`, or if it ends by an error of the disk, which is no store's fault.
+    """
     if disk.exists(f"{directory}/{_STARTS}"):
         disk.remove(f"{directory}/{_STARTS}")
 
@@ -88,21 +94,21 @@ def discard_untrusted(stop: LastStop, stores: Stores) -> None:
 
 
 def record_running(disk: Disk, directory: str) -> None:
-    """Before the first write to an environment: this boot's id is durable, and the clean file durably gone."""
+    """Durably record this boot and mount, and remove `clean`. Call it before the first write to an environment."""
     replace_file(disk, directory, _MOUNT, disk.mount_id(directory).encode())
     replace_file(disk, directory, _BOOT, disk.boot_id().encode())
     forget_clean(disk, directory)
 
 
 def forget_clean(disk: Disk, directory: str) -> None:
-    """Before the first write to the log: the clean file is durably gone."""
+    """Durably remove the file `clean`. Call it before the first write to the log."""
     if disk.exists(f"{directory}/{_CLEAN}"):
         disk.remove(f"{directory}/{_CLEAN}")
         disk.sync_directory(directory)
 
 
 def record_clean(disk: Disk, directory: str) -> None:
-    """After the last write, when every environment was synced."""
+    """Record a clean stop. Call it after the last write, when every environment was synced."""
     replace_file(disk, directory, _CLEAN, b"")
 
 

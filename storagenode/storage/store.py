@@ -1,6 +1,11 @@
 """The interface of a replica's store. The log provides durability; a store only has to be consistent. Pure.
 
-`lmdb_store` holds the rows of full replicas. Log replicas, locked replicas and tests use `memory_store`.
+`lmdb_store` is the implementation on disk. `memory_store` serves tests, replicas that keep only a log, and as an empty
+stand-in for replicas that lack their encryption keys.
+
+A store is one sorted map. An item is addressed by its *row key*; a *whole key* has a byte for the kind of row in front
+(`layout`). A *walk* verifies all rows in slices. A *checkpoint* is the synced state to which a store returns after a
+power cut. An *operation id* identifies a write across retries. An *envelope* is an authenticated ciphertext.
 """
 
 from __future__ import annotations
@@ -140,12 +145,14 @@ class Store(StoreRows, Protocol):
     """The applied state of one partition replica: its rows, and the files that hold them."""
 
     keys: ReplicaKeys
-    """Set by its user. Without their cipher, whatever needs an item or the sum of an encrypted store raises
-    StoreLocked."""
+    """The encryption keys, which the store's user sets.
+
+    While they are unavailable, whatever needs an item or the sum of an encrypted store raises StoreLocked.
+    """
     encrypted: bool
     """Whether its files hold items only in envelopes. Callers always see plain rows."""
     checkpoints: Checkpoints | None
-    """Those of its present file; None in memory, before it is installed, and if it never syncs."""
+    """The checkpoints of its present file; None in memory, before it is installed, and if it never syncs."""
 
     def begin_walk(self, *, frozen: bool = False) -> RowWalk:
         """Start a sliced walk over all rows, as they are now if `frozen`. Replacing or closing the store voids it."""

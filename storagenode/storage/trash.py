@@ -46,6 +46,7 @@ class Trash:
     def empty(self, needed: int = 0, *, by_age: bool = True) -> None:
         """Delete what has expired if `by_age`, and then the oldest entries until `needed` bytes are freed."""
         with self._lock:
+            # Skip a scan that would come too soon after the last one, unless the wall clock has gone back.
             if needed <= 0 and 0 <= self._wall() - self._scanned_at < self._count // SCANNED_PER_SECOND:
                 return
             for name in sorted(self._scan(), key=_arrival):
@@ -55,7 +56,7 @@ class Trash:
                 needed -= self._delete(name)
 
     def _scan(self) -> list[str]:
-        """An operator may have removed entries, or the whole folder."""
+        """List the entries, and correct `size` if an operator has removed some of them, or the whole folder."""
         names: list[str] = []
         with suppress(OSError):
             names = [name for name in self._disk.list(self._folder) if name.rpartition(".")[2].isdecimal()]

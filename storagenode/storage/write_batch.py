@@ -1,4 +1,9 @@
-"""One write to a store: its rows, and the applied state that it leaves."""
+"""One write to a store: its rows, and the applied state that it leaves.
+
+`state/applying.py` builds a batch from committed log entries. A *position* is Raft's log index, an *epoch* its term,
+and a *stamp* a hybrid logical timestamp. An *operation id* identifies a write across retries. A *change row* holds an
+item before and after a write, until all *readers*, such as indexes and streams, have passed it.
+"""
 
 from __future__ import annotations
 
@@ -23,7 +28,7 @@ class Applied(msgspec.Struct, frozen=True):
     position: int = 0
     epoch: int = 0
     stamp: int = 0
-    """The partition's clock: its highest stamp since the last rewind (`state/clock_history.py`)."""
+    """The partition's clock: its highest stamp since it was last set back (`state/clock_history.py`)."""
     items: int = 0
     size: int = 0
     """In DynamoDB's bytes."""

@@ -1,5 +1,9 @@
 """The vectors of one range of row keys, as a matrix.
 
+A search (`search.py`) loads a vector index's rows into such *blocks*, which are then cached. A row's *body* begins with
+its vector as 32-bit floats, followed by one hash for each attribute that searches can filter by (the *search schema*).
+A write only adds its key to `stale`. The next search calls `discard` for it, and `add` with the new row.
+
 Rows are only appended, and a full matrix is replaced rather than changed. So another thread can read a `BlockView`
 without a lock while the block follows writes.
 """
@@ -21,7 +25,7 @@ BLOCK_ROWS: Final = 4096
 """A block is loaded up to either limit. Copying it then occupies the event loop for a few milliseconds."""
 ROW_OVERHEAD_BYTES: Final = 300
 BLOCK_OVERHEAD_BYTES: Final = 8 << 10
-"""Of Python's objects, the keys of stale rows included."""
+"""These two estimate the memory of Python's objects, the keys of stale rows included."""
 STALE_ROWS_MIN: Final = 64
 
 _Type = TypeVar("_Type", bound=np.generic)
@@ -38,7 +42,7 @@ class BlockView(NamedTuple):
 
 
 class VectorBlock:
-    """It has all rows with `low` <= key < `high`, but for the `stale` keys, which were written since."""
+    """All rows with `low` <= key < `high`, up to date except for the `stale` keys. The loader advances `high`."""
 
     def __init__(self, space: VectorSpace, low: bytes) -> None:
         self.low = self.high = low
@@ -46,11 +50,11 @@ class VectorBlock:
         self._row_size = searched_size(space)
         self._rows_max = min(BLOCK_ROWS, BLOCK_BYTES // self._row_size)
         self._keys: list[bytes] = []
-        self._places: dict[bytes, int] = {}
+        self._places: dict[bytes, int] = {}  # each live key's index in the arrays
         self._vectors = np.empty((0, space.dimensions), "<f4")
         self._hashes = np.empty((0, len(space.schema)), f"S{HASH_SIZE}")
         self._squares = np.empty(0)
-        self._alive = np.empty(0, bool)
+        self._alive = np.empty(0, bool)  # False for discarded rows; its length is the arrays' capacity
 
     @property
     def size(self) -> int:
@@ -64,7 +68,7 @@ class VectorBlock:
 
     @property
     def is_outdated(self) -> bool:
-        """Whether loading its range again is better than following the writes."""
+        """Whether it should be loaded again: it has more stale keys than rows, or has outgrown its limit by half."""
         return len(self.stale) > max(STALE_ROWS_MIN, len(self._places)) or self.room < -self._rows_max // 2
 
     def discard(self, key: bytes) -> None:
@@ -101,7 +105,7 @@ class VectorBlock:
         return BlockView(self._keys, self._vectors[:count], self._hashes[:count], self._squares[:count], alive)
 
     def _reallocate(self, needed: int) -> None:
-        """Keep only the live rows. The room doubles up to a full block, which keeps an eighth for writes."""
+        """Copy the live rows into new arrays: twice the `needed` size or, near the limit, an eighth over full size."""
         capacity = 2 * needed if 2 * needed < self._rows_max * 7 // 8 else max(needed, self._rows_max) * 9 // 8
         kept = np.fromiter(self._places.values(), np.intp, len(self._places))
 

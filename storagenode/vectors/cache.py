@@ -1,5 +1,8 @@
 """Keeps the blocks that searches have loaded, within one limit for all replicas of a node.
 
+A *block* holds the vectors of the row keys from `low` up to `high` as a matrix. `search.py` looks blocks up in their
+replica's `ReplicaBlocks`, adds the missing ones, and reports each use to `VectorCache.keep`.
+
 A write only marks its key as stale; the next search reads the row. Nothing here is ever stored.
 """
 
@@ -39,7 +42,10 @@ class VectorCache:
         self._kept: OrderedDict[VectorBlock, _Kept] = OrderedDict()
 
     def keep(self, block: VectorBlock, owner: ReplicaBlocks, began: float) -> bool:
-        """Count a use of the block by a search that `began` then. Without room it is evicted, and that gives False."""
+        """Count a use of the block by a search that `began` then, and return whether it stays cached.
+
+        Idle blocks are evicted to make room. If that is not enough, this block is evicted instead.
+        """
         before = self._kept.pop(block, None)
         self._kept[block] = _Kept(owner, block.size, self.boottime())
         self.size += block.size - (before.size if before else 0)
@@ -52,14 +58,17 @@ class VectorCache:
         return True
 
     def forget(self, block: VectorBlock) -> None:
-        """Its owner has removed it."""
+        """Stop counting a block that its owner has removed."""
         if (kept := self._kept.pop(block, None)) is not None:
             self.size -= kept.size
 
 
 @dataclass(slots=True, eq=False)
 class RowsBefore:
-    """The rows with `low` <= key < `high` that were replaced since it was made."""
+    """The old values of the rows with `low` <= key < `high` that were written since it was made; None for a new row.
+
+    A search keeps one in `ReplicaBlocks.watching` while threads score its blocks, to return the rows as scored.
+    """
 
     low: bytes
     high: bytes
@@ -81,12 +90,12 @@ class ReplicaBlocks:
         return self._blocks[place] if place >= 0 and key < self._blocks[place].high else None
 
     def free_until(self, block: VectorBlock, end: bytes) -> bytes:
-        """How far towards `end` the block may be extended."""
+        """Return the key up to which the block may be extended: `end`, or the start of the next block."""
         place = bisect_right(self._blocks, block.low, key=_low)
         return min(end, self._blocks[place].low) if place < len(self._blocks) else end
 
     def add(self, block: VectorBlock) -> None:
-        """The cache must be told to `keep` it next."""
+        """Insert a new block. The caller must then pass it to `VectorCache.keep`, which counts its memory."""
         insort(self._blocks, block, key=_low)
 
     def remove(self, block: VectorBlock) -> None:
@@ -100,7 +109,7 @@ class ReplicaBlocks:
             self.cache.forget(self._blocks.pop())
 
     def before_write(self, batch: WriteBatch) -> None:
-        """Call it before each write to the store."""
+        """Mark the batch's keys as stale, and save their old rows for running searches. Call it before each write."""
         for key in batch.items:
             if (block := self.at(key)) is not None:
                 block.stale[key] = None

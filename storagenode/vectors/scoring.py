@@ -1,5 +1,8 @@
 """Finds the nearest rows of some blocks. It runs outside the event loop.
 
+A `BlockView` is a matrix of `vectors`. For each row it also has the key, the vector's squared length (`squares`), the
+`hashes` of the attributes that filters can name, and whether the row is `alive` or must be ignored.
+
 One pass in 32 bits bounds every distance, by the worst rounding error that a dot product can have. Only the rows that
 these bounds cannot rule out are computed in 64 bits. So the result does not depend on the processor's kernels, nor on
 how rows are divided among blocks and partitions.
@@ -29,7 +32,11 @@ SELECTIVE: Final = 0.2
 
 
 class WantedRows(NamedTuple):
-    """What a search wants. `filters` maps positions in the search schema to hashes. Rows rank behind `after`."""
+    """What a search wants.
+
+    These are the `top` rows nearest to `vector` that rank behind `after`, where the previous page ended. `filters` maps
+    columns of a view's `hashes` to the hash that a row must have there.
+    """
 
     vector: bytes
     distance: Distance
@@ -41,6 +48,7 @@ class WantedRows(NamedTuple):
 def nearest(views: Sequence[BlockView], wanted: WantedRows, worst: float) -> list[Rank]:
     """The best rows, in order. Those with a distance above `worst` may be missing."""
     query = np.frombuffer(wanted.vector, "<f4")
+    # The rows of all views are numbered consecutively, and `ends` has the number at which each view ends.
     ends = list(accumulate(len(view.alive) for view in views))
     dots, passing = np.zeros(ends[-1], np.float32), np.concatenate([view.alive for view in views])
     with np.errstate(all="ignore"):
@@ -48,7 +56,8 @@ def nearest(views: Sequence[BlockView], wanted: WantedRows, worst: float) -> lis
             part = slice(end - len(view.alive), end)
             _score(view, query, wanted.filters, passing[part], dots[part])
         lower, upper = _bounds(wanted.distance, dots, np.concatenate([view.squares for view in views]), query)
-        passing &= upper >= wanted.after[0]
+        passing &= upper >= wanted.after[0]  # drops the rows that are certainly nearer than the previous page's end
+        # If `top` rows certainly lie beyond that end, no winner is further away than the top-th of their upper bounds.
         if len(certain := upper[passing & (lower > wanted.after[0])]) >= wanted.top:
             worst = min(worst, np.partition(certain, wanted.top - 1)[wanted.top - 1])
         candidates = np.flatnonzero(passing & (lower <= worst))
@@ -80,7 +89,7 @@ def _bounds(
     lengths = np.sqrt(squares * square)
     # The rounding of products and sums, their underflow, and the rounding of the steps in 64 bits.
     errors = lengths * ((len(query) + 2) * 2.0**-23) + len(query) * 2.0**-125 + (squares + square) * 2.0**-38
-    if not (finite := np.isfinite(rounded)).all():
+    if not (finite := np.isfinite(rounded)).all():  # an overflow in 32 bits says nothing about the distance
         dots[~finite], errors[~finite] = 0, np.inf
     if distance == "DOT_PRODUCT":
         return -dots - errors, errors - dots
@@ -93,6 +102,7 @@ def _bounds(
 def _exact_ranks(
     views: Sequence[BlockView], ends: Sequence[int], rows: NDArray[np.intp], distance: Distance, query: _Doubles
 ) -> Iterator[Rank]:
+    """Yield the ranks of `rows`, computed in 64 bits. Their rising numbers count through all views."""
     for view, end, part in zip(views, ends, np.split(rows, np.searchsorted(rows, ends[:-1])), strict=True):
         for start in range(0, len(part), EXACT_ROWS):
             places = part[start : start + EXACT_ROWS] - (end - len(view.alive))
@@ -111,5 +121,5 @@ def _distances(distance: Distance, vectors: _Doubles, query: _Doubles) -> _Doubl
 
 
 def _cosine_distances(dots: _Doubles, lengths: _Doubles) -> _Doubles:
-    """A zero vector counts as orthogonal to all."""
+    """Return 1 - cosine, from dot products and products of lengths. A zero vector counts as orthogonal to all."""
     return np.where(lengths > 0, 1 - np.clip(dots / lengths, -1, 1), 1.0)

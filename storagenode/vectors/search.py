@@ -1,5 +1,9 @@
 """One search of one replica, in rounds over consecutive ranges of keys.
 
+A *block* is a cached matrix of the vectors with keys from `low` up to `high`. Its `stale` keys were written since they
+were loaded, and `room` is how many more rows it should take. A *round* scores some consecutive blocks.
+`serving/vector_searches.py` repeats `next_round`, the round's `parts`, `take` and `end_round` until `is_done`.
+
 On the event loop, `next_round` brings blocks up to date in short steps. Other threads score them, while writes go on.
 `take` then reads the winners as they were when the round began. So each round is exact for one moment.
 """
@@ -39,6 +43,7 @@ class SearchRound(NamedTuple):
     wanted: WantedRows
     worst: float
     before: RowsBefore
+    """Collects the old values of the rows that are written during the round."""
 
     def parts(self, count: int) -> list[Callable[[], list[Rank]]]:
         """At most so many functions that score it. They may run in any threads."""
@@ -47,7 +52,7 @@ class SearchRound(NamedTuple):
 
 
 class VectorSearch:
-    """Its methods raise CorruptItem and StoreError."""
+    """A search's progress through its keys, and its best rows so far. Its methods raise CorruptItem and StoreError."""
 
     def __init__(self, query: storage_pb2.Query, keys: KeyRange, space: VectorSpace, blocks: ReplicaBlocks) -> None:
         search = query.search
@@ -58,7 +63,7 @@ class VectorSearch:
         self._space = space
         self._blocks = blocks
         self._began = blocks.cache.boottime()
-        self._budget = 0
+        self._budget = 0  # the bytes that the current step may still read
 
     @property
     def is_done(self) -> bool:
@@ -66,7 +71,10 @@ class VectorSearch:
         return self._position >= self._end
 
     def next_round(self, rows: StoreRows | RowHistory) -> SearchRound | None:
-        """Take one step. Each round must be given to `end_round`. `rows` are what the search should see."""
+        """Load rows for one step. Return the next round, or None if its first block needs more steps.
+
+        Each round must be given to `end_round`. `rows` is the store, or its past if an injected fault makes reads lag.
+        """
         self._budget = STEP_BYTES
         before = RowsBefore(self._position, self._position)
         if isinstance(rows, RowHistory):  # the cache has the present, and not the past that a fault asks for
@@ -103,6 +111,8 @@ class VectorSearch:
                 self._extend(block, blocks.store, blocks.free_until(block, self._end))
             may_grow = block.room > 0 and block.high < blocks.free_until(block, self._end)
             is_kept = blocks.cache.keep(block, blocks, self._began)
+            # An unfinished block waits for the next step. But one that the cache had no room for would be gone by
+            # then, so it is scored as far as it is loaded, and ends the round.
             if block.stale or (is_kept and may_grow):
                 break
             ready.append(block)
@@ -112,7 +122,8 @@ class VectorSearch:
         return ready
 
     def _refresh(self, block: VectorBlock) -> None:
-        found: dict[bytes, bytes | None] = {}
+        """Read the block's stale rows again, as far as the budget allows."""
+        found: dict[bytes, bytes | None] = {}  # the new body, or None for a deleted row
         for key in block.stale:
             if self._budget <= 0:
                 break
@@ -127,7 +138,7 @@ class VectorSearch:
             del block.stale[key]
 
     def _extend(self, block: VectorBlock, rows: StoreRows | RowHistory, end: bytes) -> dict[bytes, bytes]:
-        """Load rows behind the block's range, and return them."""
+        """Extend the block towards `end`, as far as its room and the budget allow. Return the rows that were added."""
         found: dict[bytes, bytes] = {}
         if block.high < end and (room := block.room) > 0:
             with closing(rows.scan(block.high, end)) as scanned:

@@ -1,5 +1,9 @@
 """Takes and revokes the checkpoint of one open LMDB environment.
 
+Stores commit without syncing, so a power cut can leave their files inconsistent. A *checkpoint* is a synced state whose
+pages are kept from being overwritten. Its *record* is a small file with that state's LMDB meta page, by which the store
+can return to it. `upkeep/checkpointing.py` calls `begin` and `revoke`.
+
 A checkpoint is taken in this order: begin a read transaction, the *pin*, which keeps LMDB from reusing the pages of
 this state and of all later ones; sync the file; durably record the state's meta page; end the previous pin.
 """
@@ -32,7 +36,7 @@ class PinnedState(Protocol):
 
 
 class Checkpoints:
-    """Call its methods on the store's writer thread, unless they say otherwise.
+    """The checkpoints of one store. Call its methods on the store's writer thread, unless they say otherwise.
 
     They raise StoreFull for a lack of space or descriptors, which harms nothing, and StoreBroken otherwise.
     """
@@ -45,16 +49,15 @@ class Checkpoints:
         """The id of the transaction whose record is durable, or 0."""
         self.taken = 0
         self.delays_resize = False
-        """The environment sets it if the map should grow, which would have to sync the store to keep the pin."""
+        """Set by the environment while it puts off growing its memory map, which ends the pin and so needs a sync."""
         self._disk, self._folder, self._page_bytes = disk, folder, page_bytes
         self._begin_pin = pin
-        self._pin: PinnedState | None = (
-            None  # not newer than any record that the disk may hold; None if it can hold none
-        )
+        # Protects every record that the disk may hold, so it is never newer than one. None if the disk can hold none.
+        self._pin: PinnedState | None = None
         self._next: PinnedState | None = None  # of the checkpoint that is being taken
         self._lock = threading.RLock()  # for both pins and the record; a long sync runs without it
         self._freed: dict[int, int] = {}  # by pinned transaction: the pages that were freed since
-        self._counted_to = 0
+        self._counted_to = 0  # the last transaction that `_freed` includes
         self._synced_bytes = 0  # the file's size at its last sync
         self._names_are_durable = False
         self._failure: StoreBroken | None = None
@@ -78,18 +81,19 @@ class Checkpoints:
         if not self.newest:  # the record's file was deleted, and this one is new
             self.revoke()
             return
-        if found != self._describe(self._pin):
+        if found != self._describe(self._pin):  # the record is not of the newest state, and no other can be pinned
             self._take_now()
             return
         with _errors():
-            write_record(self._disk, self._folder, None)  # that process may have been killed before its sync
+            # None only syncs the existing record. That process may have been killed before it did so.
+            write_record(self._disk, self._folder, None)
         self.recorded = self._pin.id()
 
     def begin(self) -> Callable[[], None]:
         """Start a checkpoint of the newest state. Returns the rest of the work, which blocks, for any thread."""
         with self._lock:
             self._cancel_next()
-            self.pinned_bytes()
+            self.pinned_bytes()  # updates the count, so that pages freed earlier are not charged to the new pin
             self._next = pin = self._begin_pin()
             try:
                 record = self._describe(pin)
@@ -99,6 +103,7 @@ class Checkpoints:
             return partial(self._finish, pin, record)
 
     def _finish(self, pin: PinnedState, record: bytes) -> None:
+        """Sync the file, write the record and make `pin` the current one, unless the checkpoint was cancelled."""
         if self._next is not pin:
             return
         self._sync_file()
@@ -107,6 +112,8 @@ class Checkpoints:
             if self._next is not pin:  # revoked, closed or overtaken meanwhile
                 return
             self._next, self.recorded = None, 0
+            # If the write fails, the disk may hold either record. The older pin protects both, so then it stays and the
+            # new one ends. On success the older one ends. Without an older pin, the new one stays in both cases.
             previous = self._pin = self._pin or pin
             try:
                 with self._remembering_failure():
@@ -151,7 +158,10 @@ class Checkpoints:
 
     @contextmanager
     def unpinned(self) -> Iterator[None]:
-        """Run a block that writes nothing and ends all read transactions. Only the newest state can be pinned again."""
+        """Release the pin around a block that ends all read transactions, as a resize does. It must write nothing.
+
+        Only the newest state can be pinned again, so an older checkpoint is first replaced by a current one.
+        """
         with self._lock:
             self.delays_resize = False
             if self._pin is not None and not self.is_current:
@@ -216,7 +226,10 @@ class Checkpoints:
 
     @contextmanager
     def _remembering_failure(self) -> Iterator[None]:
-        """A record whose sync has failed may differ on the disk from what the next process reads."""
+        """Translate the block's errors, and keep a StoreBroken so that all later syncs fail too.
+
+        A record whose sync has failed may differ on the disk from what the next process reads.
+        """
         try:
             with _errors():
                 yield

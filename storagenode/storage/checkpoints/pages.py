@@ -1,4 +1,10 @@
-"""Reads and writes the meta pages, and reads the free list, of a file of LMDB 1.0. Integers are the machine's own."""
+"""Reads and writes the meta pages, and reads the free list, of a file of LMDB 1.0.
+
+Checkpoints need this to save and restore a state, and to measure the space that keeping it costs. The file begins with
+two *meta pages*, which transactions overwrite in turn. Each names the roots of two B-trees: the rows and the *free
+list*. A tree's page has a header, the 16-bit offsets of its *nodes* (entries) in key order, and the nodes themselves.
+Integers are in the machine's byte order.
+"""
 
 from __future__ import annotations
 
@@ -15,6 +21,7 @@ META_BYTES: Final = 160
 """The page header and `MDB_meta`. The rest of a meta page is unused."""
 
 _META: Final = struct.Struct("=48xI36xQ40xQQQ")
+"""Picks the fields of `Meta` out of a meta page, and skips the rest."""
 _NUMBER: Final = struct.Struct("=Q")
 _PAGE_HEADER: Final = struct.Struct("=18xHH2x")
 """The flags, and the bytes that the nodes' offsets take."""
@@ -56,13 +63,14 @@ def write_metas(file: File, data: bytes) -> None:
     meta = Meta.decode(data)
     for transaction in (meta.transaction - 1, meta.transaction):
         number = transaction % META_PAGES
+        # The data begins with its page number and ends with its transaction id. Replace both.
         page = _NUMBER.pack(number) + data[_NUMBER.size : -_NUMBER.size] + _NUMBER.pack(transaction)
         file.write_at(number * meta.page_bytes, page.ljust(meta.page_bytes, b"\0"))
 
 
 def read_roots(file: File, meta: Meta) -> bytes:
     """Return the root pages of the free list and of the rows."""
-    roots = (root for root in (meta.free_root, meta.main_root) if root <= meta.last_page)
+    roots = (root for root in (meta.free_root, meta.main_root) if root <= meta.last_page)  # an empty tree has none
     return b"".join(file.read_at(root * meta.page_bytes, meta.page_bytes) for root in roots)
 
 
@@ -75,10 +83,15 @@ def freed_pages(file: File, meta: Meta, after: int) -> int:
 
 
 def _freed_below(file: File, meta: Meta, number: int, after: int, depth: int) -> int:
-    """The list maps a transaction's id to a count and that many page numbers, so a value's size is enough."""
+    """Count the pages freed after transaction `after` in the subtree at page `number`, at most `depth` levels deep.
+
+    The list maps a transaction's id to a count and that many page numbers, so a value's size is enough. Nodes are
+    visited from the highest key down. A branch's key is the lowest of its child, so that child is visited before the
+    key can end the loop. A branch's first node has no key; the page is padded so that it unpacks all the same.
+    """
     if not depth or number > meta.last_page:
         raise StoreBroken("the list of free pages is damaged")
-    page = file.read_at(number * meta.page_bytes, meta.page_bytes) + bytes(_NUMBER.size)  # a key may be absent
+    page = file.read_at(number * meta.page_bytes, meta.page_bytes) + bytes(_NUMBER.size)
     flags, offsets_bytes = _PAGE_HEADER.unpack_from(page)
     freed = 0
     for offset in reversed(struct.unpack_from(f"={offsets_bytes // 2}H", page, _PAGE_HEADER.size)):

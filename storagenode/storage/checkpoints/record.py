@@ -2,6 +2,9 @@
 
     CRC-32 u32 of the rest | version u8 | least size of the LMDB file u64 | CRC-32 u32 of both root pages | meta page
 
+A store commits without syncing. This *record* saves the LMDB meta page of a synced state, whose pages `keeping.py`
+protects from reuse. After a power cut, writing that meta page back returns the store to that state.
+
 It fits in one sector and is overwritten in place. The size and the roots show whether it belongs to the LMDB file.
 """
 
@@ -24,8 +27,9 @@ _HEADER: Final = struct.Struct("<BQI")
 
 
 def describe(data: File, meta_page: bytes) -> bytes:
-    """Return the record of a state. The file may end before its last page, if that is free."""
+    """Return the record of the state with this meta page. `data` is the LMDB file."""
     meta = Meta.decode(meta_page)
+    # The file may end before the state's last page, if that is free.
     size = min(data.size(), (meta.last_page + 1) * meta.page_bytes)
     return layout.checked(_HEADER.pack(_VERSION, size, crc32(read_roots(data, meta))) + meta_page)
 
@@ -36,7 +40,7 @@ def read_record(disk: Disk, folder: str) -> bytes | None:
 
 
 def write_record(disk: Disk, folder: str, record: bytes | None) -> None:
-    """Make this record durable; with None, the one that is there. After an error the disk may have the old or new."""
+    """Write and sync this record, or with None only sync the existing one. After an error the disk may have either."""
     with closing(disk.open(f"{folder}/{RECORD_FILE}", create=True)) as file:
         is_new = not file.size()
         if record is not None:
@@ -66,7 +70,7 @@ def roll_back(disk: Disk, folder: str) -> bool:
         return False
     with closing(disk.open(path)) as data:
         try:
-            content = layout.unchecked(read_record(disk, folder) or b"")
+            content = layout.unchecked(read_record(disk, folder) or b"")  # verifies and strips the CRC
             meta = Meta.decode(meta_page := content[_HEADER.size :])
         except StoreBroken:
             return False

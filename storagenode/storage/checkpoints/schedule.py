@@ -1,5 +1,9 @@
 """Decides when a store takes a checkpoint, and when it gives one up. Pure.
 
+A *checkpoint* is a synced state inside a store's LMDB file, to which it returns after a power cut. A read transaction
+*pins* it, so the pages that later writes free cannot be reused. Taking a newer checkpoint releases them at the cost of
+a sync; *revoking* it releases them and leaves the store without one. `upkeep/checkpointing.py` polls `decide`.
+
 A checkpoint costs disk while the store is written, because no page is reused, and all of them reach the disk. A small
 store that is written quickly therefore does without: it is rebuilt in less time than checkpoints would take.
 """
@@ -29,12 +33,13 @@ class Unsaved(NamedTuple):
     live_bytes: int
     pinned_bytes: int
     is_pinning: bool
+    """Whether it has a checkpoint, or is taking one."""
     age_s: float
     """Since the first such write, or since a revocation."""
     idle_s: float
     """Since it last applied an entry."""
     delays_resize: bool = False
-    """Whether its map waits for the end of the pin."""
+    """Whether its memory map should grow, which is put off while an older state is pinned."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -57,7 +62,7 @@ class Schedule:
         return min(max(live_bytes // PINNED_SHARE, small), self.budget_bytes_max)
 
     def decide(self, store: Unsaved, *, short_of_space: bool) -> CheckpointStep | None:
-        """Return what is due."""
+        """Return the step that is due, or None. The first rule that applies wins."""
         is_large = store.live_bytes >= self.large_bytes
         if store.pinned_bytes > max(store.live_bytes // 2, SLOW_DISK_BYTES):
             return CheckpointStep.REVOKE
@@ -67,9 +72,11 @@ class Schedule:
             return CheckpointStep.REVOKE
         if short_of_space:
             return CheckpointStep.REVOKE if store.is_pinning else None
+        # A large store is slow to rebuild, so it goes without a checkpoint only briefly.
         if store.age_s >= (self.pause_s if is_large and not store.is_pinning else self.age_max_s):
             return CheckpointStep.TAKE
         if store.pinned_bytes <= self.budget_bytes(store.live_bytes):
             return None
+        # Over budget, the checkpoint must advance or go. A store of 1/n of `large_bytes` may advance every n pauses.
         is_worthwhile = is_large or store.age_s * store.live_bytes >= self.pause_s * self.large_bytes
         return CheckpointStep.TAKE if is_worthwhile else CheckpointStep.REVOKE

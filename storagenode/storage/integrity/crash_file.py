@@ -19,7 +19,8 @@ _log = logging.getLogger(__name__)
 
 def record_crashes(folder: str) -> None:
     """From now on, such a signal appends this process's tracebacks to a file in `folder`."""
-    with suppress(OSError):  # on a full disk; repeated crashes then discard all stores
+    # This may fail on a full disk. The fallback is `stop_files.py`, which discards all stores after repeated crashes.
+    with suppress(OSError):
         faulthandler.enable(os.open(f"{folder}/{FILE_NAME}", os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o644))
 
 
@@ -34,4 +35,4 @@ def retire_crashing_stores(disk: Disk, folder: str, stores: Stores) -> None:
             _log.error("the store of partition %d is damaged, and is rebuilt: %s", partition, damage)
             stores.retire(partition, replica)
     with closing(disk.open(path)) as file:
-        file.truncate(0)
+        file.truncate(0)  # not removed, because `record_crashes` keeps it open

@@ -1,7 +1,8 @@
 """Checks the rows in which a store describes itself, such as its format and its row sum.
 
-Neither the row sum nor a tally covers them, and an open store does not read most of them again. Yet no copy of the
-store can be opened if one is damaged.
+The *row sum* is the checksum over the store's data. Neither it nor the checksums of groups of rows (`tallies.py`) cover
+these rows, and an open store does not read most of them again. Yet no copy of the store can be opened if one is
+damaged. So every verification of a whole store begins with this check.
 """
 
 from __future__ import annotations
@@ -18,8 +19,9 @@ def verify_own_rows(reading: Transaction, keys: ReplicaKeys) -> None:
         raise StoreBroken("the row with the store's format is missing")
     for key in layout.OWN_KEYS - {layout.ENCRYPTION_KEY}:
         if (row := reading.get(key)) is not None:
-            layout.unchecked(row)
+            layout.unchecked(row)  # raises if the row's CRC is wrong
     if (row := reading.get(layout.ENCRYPTION_KEY)) is not None:
+        # This row has two parts, the table's keys and the encrypted row sum. Decoding either raises if it is damaged.
         record_in(row)
         if keys.cipher is not None:
             keys.decode_sum(row)

@@ -5,6 +5,9 @@ group's keys share a prefix, and its tally is a row of its own under `layout.TAL
 touches with their tallies, so it notices a missing row at once. Items have none, because each write would cost a
 second page.
 
+A row's *kind* is the first byte of its key. Each row adds 2**32 to its tally, which counts it, plus a CRC of its key
+and its checksum. The *row sum* is a different thing: one checksum over the whole store.
+
 Older releases copy tallies but do not update them. The row `layout.TALLIED_KEY` names the state that they belong to,
 and a store in another state is tallied again when it opens.
 """
@@ -40,7 +43,10 @@ _FIRST: Final = layout.meta_key(b"")
 _NAMED: Final = layout.META[0]
 _RANGES: Final = [(max(bytes((kind,)), _FIRST), bytes((kind + 1,))) for kind in GROUPS]
 _CHECKSUM_BYTES: Final = 4
-"""The other values begin with their checksum, or are envelopes that are bound to their key."""
+"""How much of a value a tally covers. Only named metadata rows are covered in full.
+
+The other values begin with their checksum, or are encrypted and authenticated together with their key.
+"""
 _BYTES: Final = 8
 _MODULUS: Final = 1 << 8 * _BYTES
 _ONE_ROW: Final = 1 << 32
@@ -58,7 +64,7 @@ class TallyChanges:
 
     def __init__(self) -> None:
         self.by_group: defaultdict[bytes, int] = defaultdict(int)
-        self._start = self._end = b""
+        self._start = self._end = b""  # the bounds of the last key's group, which the next key often shares
 
     def move(self, key: bytes, before: bytes | None, after: bytes | None) -> None:
         """Count the change of a tallied row's stored value. None stands for no row."""
@@ -87,7 +93,7 @@ def are_current(reading: Transaction, position: int) -> bool:
     if (row := reading.get(layout.TALLIED_KEY)) is None:
         return False
     tallied, checksum = _STATE.unpack(layout.unchecked(row)), _sum_checksum(reading)
-    if tallied[1] and not checksum:
+    if tallied[1] and not checksum:  # there was a row sum when the tallies were written
         raise StoreBroken("the sum of the store's rows is missing")
     return tallied == (position, checksum)
 
@@ -117,19 +123,20 @@ def complete_rows(
     reading: Transaction, rows: Generator[Row, None, None], low: bytes, high: bytes
 ) -> Generator[Row, None, None]:
     """Pass on the rows of a range, each once all groups up to its own have proved complete. Raises StoreBroken."""
-    proved, _ = _group(low)
+    proved, _ = _group(low)  # the key up to which the range is known to be complete
     with closing(rows):
         for row in rows:
             if row[0] >= proved:
                 start, proved = proved, _group(row[0])[1]
                 _require(reading, start, proved)
             yield row
-    if proved < high:
+    if proved < high:  # rows could also be missing after the last one
         start, end = _group(high)
         _require(reading, proved, high if start == high else end)
 
 
 def _require(reading: Transaction, start: bytes, end: bytes) -> None:
+    """Recount the groups between two group boundaries, and raise StoreBroken unless their tallies match."""
     for kind_start, kind_end in _RANGES:
         if start < kind_end and kind_start < end:
             low, high, counted = max(start, kind_start), min(end, kind_end), TallyChanges()
@@ -154,11 +161,12 @@ def _group(key: bytes) -> tuple[bytes, bytes]:
     if key[0] not in GROUPS:
         return key[:1], min(key[0] + 1, 0xFF).to_bytes()
     length, count = GROUPS[key[0]]
+    # Round the prefix down to a multiple of `count`. The bounds lose trailing zeros, so shorter keys sort inside too.
     first = int.from_bytes(key[:length].ljust(length, b"\0")) // count * count
     return first.to_bytes(length).rstrip(b"\0"), (first + count).to_bytes(length).rstrip(b"\0")
 
 
 def _sum_checksum(reading: Transaction) -> int:
-    """Tells apart the states of one position; 0 if the store has no row sum."""
+    """Return a nonzero CRC of the stored row sum, or 0 without one. It tells apart states at the same log position."""
     row = reading.get(layout.ENCRYPTION_KEY) or reading.get(layout.SUM_KEY)
     return 0 if row is None else crc32(row) | 1

@@ -1,4 +1,10 @@
-"""Verifies a whole store in short steps on its writer's thread, for copies that must not omit a row."""
+"""Verifies a whole store in short steps on its writer's thread, for copies that must not omit a row.
+
+A damaged page can hide rows from a scan without any error. So backfills, exports and backups verify the store that they
+read. A *walk* (`row_sums.py`) checks each row's checksum and adds up the rows' hashes, which must equal the *row sum*
+that the store maintains. A walk is `whole` once it has reached the end, and `void` if it must start over. A `frozen`
+one checks the store as it was at one moment; any other follows the writes.
+"""
 
 from __future__ import annotations
 
@@ -14,7 +20,10 @@ STEP_ROWS: Final = 768
 
 
 class Verification:
-    """Damage does not heal by itself, so a store that passes has hidden nothing from reads before the first step."""
+    """One check of a store. Call `step` until it returns True.
+
+    Damage does not heal by itself, so a store that passes has hidden nothing from reads before the first step.
+    """
 
     def __init__(self, store: Store) -> None:
         self._store = store
@@ -26,8 +35,8 @@ class Verification:
             self._walk = self._store.begin_walk()
         walk = self._walk
         if not walk.whole:
-            self._store.walk_slice(walk, rows)()
-            walk.end()
+            self._store.walk_slice(walk, rows)()  # it returns the work as a function, which runs here at once
+            walk.end()  # ends the slice, not the walk
         if walk.whole:
             require_intact(walk, self._store)
         return walk.whole

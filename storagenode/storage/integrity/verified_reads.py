@@ -4,7 +4,8 @@ A row's checksum says nothing about rows that a damaged page hides. So a read al
 key or range, and looks both up from the tree's root to see that they lead to each other. A row with a damaged key is
 then one of those two, and a damaged branch page gives different answers on the two paths.
 
-A page that has lost whole rows, or holds an earlier version of itself, passes. Tallies and the row sum reveal that.
+A page that has lost whole rows, or holds an earlier version of itself, passes. The checksums over groups of rows
+(`tallies.py`) and over the whole store (`row_sums.py`) reveal that.
 """
 
 from __future__ import annotations
@@ -21,6 +22,7 @@ from trizone.storagenode.storage import layout
 Transaction: TypeAlias = Any
 """LMDB's, or that of a `MemoryEnvironment`. LMDB's type hints do not say that its cursors give bytes."""
 Row: TypeAlias = tuple[bytes, bytes]
+"""(key, value). No real key is empty."""
 Verify: TypeAlias = Callable[[bytes, bytes], None]
 """Checks a row by its checksum. Raises CorruptItem or StoreBroken."""
 
@@ -47,13 +49,14 @@ def rows_between(
     The caller verifies these rows, and relies on them only once it has exhausted or closed the generator.
     """
     below, above = _neighbours(reading, high if reverse else low)
+    # `outside` is the row just before the scan's start, in its direction. `first` is empty if no row follows.
     outside, (first, _) = (above, below) if reverse else (below, above)
     if outside is not _NO_ROW:
         verify(*outside)
     cursor = reading.cursor()
     if not (first and cursor.set_key(first)):
         return
-    last, steps = high if reverse else b"", -1
+    last, steps = high if reverse else b"", -1  # the last key seen, and its distance in rows from `first`
     try:
         for row in cursor.iterprev() if reverse else cursor:
             key = row[0]
@@ -61,11 +64,11 @@ def rows_between(
                 raise StoreBroken(_DISORDER)
             last = key
             steps += 1
-            if key < low if reverse else key >= high:
+            if key < low if reverse else key >= high:  # the neighbour beyond the range's end
                 verify(*row)
                 break
             yield (key[skipped:], row[1]) if skipped else row
-    except GeneratorExit:
+    except GeneratorExit:  # the caller has stopped early, and the rows that it got must still be retraced
         if not _is_open(reading):
             return
     if steps > 0:
@@ -95,8 +98,10 @@ def _neighbours(reading: Transaction, key: bytes) -> tuple[Row, Row]:
     above = cursor.item() if cursor.set_range(key) else _NO_ROW
     below = cursor.item() if (cursor.last() if above is _NO_ROW else cursor.prev()) else _NO_ROW
     low, high = below[0], above[0]
+    # At an apparent end of the tree, check that it is the right tree: every store has the format row.
     if not (low and high) and key > layout.FORMAT_KEY and reading.get(layout.FORMAT_KEY) is None:
         raise StoreBroken(_DISORDER)  # another page has taken the root's place
+    # Look up each neighbour from the root, and check that one step leads to the other.
     # A cursor that has a position searches its own page first, so each lookup takes a new one.
     if below is not _NO_ROW:
         cursor = reading.cursor()
@@ -120,7 +125,7 @@ def _retrace(reading: Transaction, last: bytes, steps: int, first: bytes, *, upw
 
 
 def _is_open(reading: Transaction) -> bool:
-    """A resize of the map ends all transactions."""
+    """Return whether the transaction is still usable. A resize of the map ends all transactions."""
     try:
         reading.cursor()
     except lmdb.Error:
