@@ -138,7 +138,11 @@ class _SuiteCommands:
         return msgspec.to_builtins(await self._monitor.end()) if self._monitor is not None else []
 
     async def reset(self, scope: ResetScope, seed: str, in_place: bool) -> None:
-        """Delete the tables of this scope, and renew the seed's. Faults survive a reset `in_place`."""
+        """Delete the tables of this scope, and renew the seed's.
+
+        A cluster that would lose all its tables is reset as a whole, which also ends its faults. With `in_place`, its
+        tables are deleted one by one instead, so that the faults survive.
+        """
         prepare = partial(_load_seed, seed) if seed else None
         spared = []  # the clusters that only lose some tables
         for tenant, tables in await self._tables():

@@ -2,6 +2,15 @@
 
 A trial reruns the test with one fault at one call site. Each request allows certain faults: a batch can be left partly
 unprocessed, a page can end early, and so on. `search.py` chooses among the proposals.
+
+An `Exchange` is a recorded request with its reply. The rules below depend on these of its fields:
+
+- `site` is the application's line that made the request, and None if the test itself made it.
+- `origin.call` identifies one call from the test into the application ("" if unknown), and `origin.entry` names the
+  called function. `origin.trigger` is set inside a stream's handler.
+- `group` is "batch", "transaction", "page", or "" for a single item. A page's `keys` has the prefix of its items' keys.
+- `start` and `next` are digests of a page's start key and continuation key, and "" on the first and the last page.
+- `lag` names the fault that can make the read stale. It is "" for writes and consistent reads.
 """
 
 from __future__ import annotations
@@ -64,6 +73,7 @@ def candidates(test: str, run: RecordedRun, deciding: set[tuple[CallSite, str]])
         is_deciding = (site, each.origin.entry) in deciding
         may_be_stale = each.lag and not (each.start or each.error)
         hidden = _hidden_write(run.exchanges, position) if may_be_stale else None
+        # A stale read matters if it decides a later write, or if it could miss a write of its own call.
         if hidden is not None:
             if is_deciding or run.exchanges[hidden].origin.call == each.origin.call:
                 # A later read misses an update, where the first would only miss the item's creation.

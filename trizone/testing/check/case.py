@@ -24,7 +24,8 @@ _STATUS = re.compile("status|code", re.IGNORECASE)
 class Case:
     """A trial's `run` with its two `controls`.
 
-    `hits` are the exchanges that the fault has changed, and `hit` is the first of them. There must be one.
+    An exchange is a recorded request with its reply. `hits` are the exchanges that the fault has changed, and `hit` is
+    the first of them. There must be one.
     """
 
     def __init__(self, trial: Trial, run: RecordedRun, before: RecordedRun, after: RecordedRun) -> None:
@@ -75,7 +76,10 @@ class Case:
 
     @cached_property
     def has_raised(self) -> bool:
-        """Whether the call into the application has ended with an error that it raised on purpose."""
+        """Whether the call into the application has ended with an error that it raised on purpose.
+
+        A run's outcome is "crash" for an accidental exception such as KeyError, and "error" for a deliberate one.
+        """
         if endings := self.endings():
             disturbed, before, _ = endings
             return disturbed.has_raised and not before.has_raised and self.run.outcome != "crash"
@@ -117,7 +121,10 @@ class Case:
         return any(before[path] == after.get(path) == "True" for path in lost_paths)
 
     def verdict(self, title: str, dynamodb: str, code: str, *, may_confirm: bool = True) -> SiteVerdict:
-        """Return a verdict, which is confirmed if something has changed and the rule allows that."""
+        """Return a verdict, which is confirmed if the outcome or the data has changed and `may_confirm` is set.
+
+        `dynamodb` and `code` complete the report's sentences "DynamoDB ..." and "The code ...".
+        """
         if self.run.outcome == "stopped":
             effect = f"did not end, and was stopped after {self.run.seconds:.0f} s."
         elif self.has_failed:

@@ -2,6 +2,9 @@
 
 Ids and times differ between any two runs. So a value counts only if both undisturbed runs agree on it; since the trial
 lies between them, that holds for slow clocks too. Items are compared without their keys, which may be random.
+
+An item is flattened to `Values`, texts by path such as {"address.city": "Oslo"}. An `Exchange` is a recorded request.
+Its `after` has the items that it wrote, by key, and its `site` is None if the test made it instead of the application.
 """
 
 from __future__ import annotations
@@ -22,7 +25,7 @@ class Mask:
     def __init__(self, before: Iterable[Values], after: Iterable[Values]) -> None:
         first, second = _by_path(before), _by_path(after)
         self._paths = {path for path in first.keys() & second.keys() if first[path] != second[path]}
-        # The names in these attributes vary too, as in a map by id.
+        # If only one run has a path, as in a map keyed by random ids, its whole top-level attribute is ignored.
         self._attributes = {path.partition(".")[0] for path in first.keys() ^ second.keys()}
 
     def bag(self, items: Iterable[Values]) -> Bag:

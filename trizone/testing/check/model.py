@@ -35,7 +35,8 @@ class Origin:
     request: str = ""
     """Identifies the request in `RecordedRun.looked` and `RecordedRun.endings`."""
     trigger: Literal["", "mapping", "direct"] = ""
-    """Whether a stream's handler makes the request, and whether a mapping or the test has called that."""
+    """For a request from a stream's handler, who called the handler: an event source "mapping", or the test itself
+    ("direct"). It is "" for other requests."""
     port: int = 0
     """The port of the test's own `Cluster`, if the request is for one."""
 
@@ -117,7 +118,7 @@ class RecordedRun:
     looked: dict[str, bool] = field(default_factory=dict)
     """By request: whether the code has read the member of the reply that says what remains."""
     endings: dict[str, list[Ending | None]] = field(default_factory=dict)
-    """By request: the application's functions that it came from, outermost first. Only Python tells these."""
+    """By request: the application's functions that it came from, outermost first. Only pytest records these."""
 
 
 @dataclass(frozen=True)
@@ -171,7 +172,8 @@ def at_site(run: RecordedRun, site: CallSite) -> list[Exchange]:
 def rest_of_call(exchanges: list[Exchange], position: int) -> list[Exchange]:
     """Return the later exchanges of the same call into the application.
 
-    If calls are unknown, these are the writes that follow without a read between them.
+    A request of the test itself ends the call. If calls are unknown (`Origin.call` is ""), return the writes that
+    follow, up to the next read.
     """
     call = exchanges[position].origin.call
     rest = []

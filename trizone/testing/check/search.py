@@ -34,7 +34,8 @@ class Runner(NamedTuple):
     trials: int
     """How many trials a site and behaviour gets."""
     repeats: int
-    """As `Trial.repeats`. Code may give up after three attempts, so more than 2 needs the results of calls."""
+    """How often in a row a batch is left partly unprocessed. Correct code may give up after three attempts, so only a
+    runner that sees what the application returns or raises should ask for more than 2."""
 
 
 @dataclass
@@ -88,8 +89,9 @@ class TrialSearch:
             target = self.targets.setdefault((each.kind, each.site), SiteTarget(each.kind, each.site))
             target.reason = target.reason or each.reason
             if each.trial is not None:
-                # Other tests come before further requests or parameters of one test. Other usages come before both,
-                # since the site may be a wrapper, whose callers choose the expression and read the reply.
+                # Rank the trials for variety. A usage is the function that the test calls plus the request's
+                # expression. New usages come first, since the site may be a wrapper whose callers read the reply.
+                # Then new test functions come before further requests or parameters of a known one.
                 family = (each.kind, each.site, test.partition("[")[0])  # the test without its parameters
                 usage = (each.kind, each.site, f"<{each.usage}>")
                 self._offers.update((family, usage))
@@ -104,8 +106,9 @@ class TrialSearch:
             unfinished = [each for each in self.targets.values() if each.waiting and each.exercised < runner.trials]
             ready = [each for each in unfinished if not each.is_paused]
             if runner.at_once > 1 and all(each.exercised for each in ready):
-                ready = []  # a run of many tests takes long, so further trials only fill up one that is needed anyway
+                ready = []  # a run of many tests is slow, so start one only if some target has had no trial yet
             on_progress(total - len(ready), total)
+            # When reruns are single tests, confirm a likely finding before starting further trials.
             judges_first = runner.at_once == 1 and any(each.target.is_paused for each in self._unjudged)
             chosen = {} if judges_first else _choose(ready, runner)
             if chosen:

@@ -5,6 +5,11 @@ fault has changed, `twins` are the same request in two undisturbed runs, and `en
 or raised. It returns None if it finds no bug. Its texts `dynamodb` and `code` complete the report's sentences
 "DynamoDB ..." and "The code ...".
 
+"The call" is the test's call into the application, and `origin.call` is its id, or "" if unknown. A remainder is the
+work that a reply leaves: a batch's unprocessed keys (`left`), or a page's continuation key (`next`), which the
+following page has as its `start`. `Case.has_changed` says that the test has failed or has left other data, and
+`Case.new_paths()` has the parts of the call's result that only the trial has, such as a page token.
+
 A rule first needs evidence in the requests. It then looks for signs that the application has told its caller, which is
 no bug. Where those cannot be seen, as without a hook in the tested process, a doubtful case stays unconfirmed.
 """
@@ -54,7 +59,7 @@ def _unprocessed(case: Case) -> SiteVerdict | None:
     dynamodb = f"left {len(hit.left)} of the {len(hit.keys)} items of {_request(hit)} unprocessed."
     left = {key for each in case.hits for key in each.left}
     lost = set(left)
-    is_next = True  # while all requests since the batch are alike
+    is_next = True  # while the application has only written since a batch write, or only read since a batch read
     for each in case.later(hit):
         is_alike = each.site is not None and each.writes == hit.writes
         is_next &= is_alike
@@ -107,6 +112,7 @@ def _is_followed_in_call(case: Case) -> bool:
 def _dropped(case: Case, last: Exchange, title: str, dynamodb: str, code: str) -> SiteVerdict | None:
     """Judge code that has not requested what `last` left to do. It may have passed that on to its caller."""
     hit = case.hit
+    # Whether the code has read the remainder from the reply. None means that this could not be observed.
     has_looked = case.run.looked.get(last.origin.request)
     if case.run.outcome == "stopped":  # code that has taken up the first remainder may be in a long backoff
         return case.verdict(title, dynamodb, code) if last is hit else None
@@ -118,10 +124,12 @@ def _dropped(case: Case, last: Exchange, title: str, dynamodb: str, code: str) -
         return None
     if last is hit and case.has_lost_a_flag():
         return None
+    # The undisturbed call may leave a page unread too, as an API does that returns one page at a time.
     if any(twin.next and all(each.start != twin.next for each in rest_after(run, twin)) for run, twin in case.twins):
         if hit.origin.call and last is hit:
             return None  # it reads the key, and leaves it to the caller without the fault too
         return case.verdict(title, dynamodb, code, may_confirm=False) if case.has_changed else None
+    # Decide whether the remainder may still have reached the caller, which leaves the finding unconfirmed.
     if case.endings():
         depths = range(1, len(case.run.endings[hit.origin.request]))
         is_unclear = any(map(case.new_paths, depths))  # an inner function has returned the rest
@@ -190,7 +198,7 @@ def _stale_read(case: Case) -> SiteVerdict | None:
     dynamodb = f"answered {_request(hit)} from {source} that lacked the application's own last write."
     before, after = (written(rest_after(*twin)) for twin in case.twins)
     mask = case.mask
-    expected = mask.bag(before)
+    expected = mask.bag(before)  # a multiset of the written items, without values that vary between runs
     actual = mask.bag(written(rest))
     is_comparable = expected == mask.bag(after)
     if is_comparable and actual - expected:

@@ -2,6 +2,9 @@
 
 Tests use this to see items expire and streams get trimmed without waiting. In the helpers, `outcome` ends the message
 of a TimeoutError: it tells the user whether the clock has moved.
+
+`Services` is one region's cluster. A `HostedReplica` is a partition's replica on one storage node. The partition's
+`readers` are the consumers of its changes, such as indexes and other regions, each with its position in the log.
 """
 
 from __future__ import annotations
@@ -35,7 +38,8 @@ async def advance_clock(clock: AdvancingClock, regions: Sequence[Services], seco
     clock.offset += seconds
     outcome = "the clock has moved, but expiry is incomplete"
     for node, hosted in await _settled(regions, outcome, others_seconds=0):
-        node.feeds.loop.expire(hosted)
+        node.feeds.loop.expire(hosted)  # drops the stream records and other changes that are past their retention
+    # Sweep until no partition finds any more expired items.
     while leaders := await _settled(regions, outcome, others_seconds=0):
         not_splitting = [(node, hosted) for node, hosted in leaders if hosted.partition.split is None]
         swept = [await node.upkeep.expiry.sweep(hosted, spares=False) for node, hosted in not_splitting]
@@ -92,7 +96,10 @@ async def _settled(
 
 
 async def _leader(services: Services, partition: int) -> tuple[StorageNode, HostedReplica] | None:
-    """Return the leader, once it has the newest schema and has applied its log. None if it is gone or locked."""
+    """Return the leader, once it has the newest schema and has applied its log.
+
+    Return None if the partition was deleted, or is locked for lack of its encryption key.
+    """
     ends: dict[HostedReplica, int] = {}  # where each replica's log ended when it was first seen to lead
     while record := services.router.catalog.topology.partition(partition):
         table = services.router.catalog.topology.table(record.table)

@@ -48,6 +48,7 @@ async def _await_drops(topology: Topology, nodes: _Nodes) -> None:
 
 
 def _has_drops_left(node: StorageNode, topology: Topology) -> bool:
+    """Return whether the node is still dropping a replica, or has not yet seen this version (`at`) of the topology."""
     is_dropping = any(node.topology.partition(partition) is None for partition in node.replicas.changing)
     return is_dropping or node.topology.at < topology.at
 
@@ -84,6 +85,7 @@ def _advance(partition: Partition, nodes: Sequence[StorageNode]) -> bool:
             node.elections.beat_soon()
             is_led |= hosted.holds_lease()
         membership = hosted.replica.committed_membership
+        # `old_voters` is empty once Raft's joint consensus has ended.
         if len(membership.voters) == len(partition.replicas) and not membership.old_voters:
             voting += 1
     return is_led and voting == len(partition.replicas)

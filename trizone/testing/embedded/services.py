@@ -124,7 +124,7 @@ class Services:
         self._tasks = Tasks()
         self._turn = asyncio.Lock()  # faults and failures both stop and start nodes
         self.faults = FaultController(self._cluster_id, self._clock, self._supervise, shares_loop=True)
-        self._killed: frozenset[str] = frozenset()
+        self._killed: frozenset[str] = frozenset()  # the nodes that injected faults keep down
         self._admin_addresses = _admin_addresses(self._cluster_id, auto_admins)
         self.nodes: list[StorageNode] = []
         self.auto_admins: list[AutoAdmin] = []
@@ -140,7 +140,7 @@ class Services:
             for zone in zones_of(self._region):
                 self.nodes.append(await self._start_node(zone))
                 stack.push_async_callback(self.kill, self.nodes[-1].settings.name)
-            while self.auto_admin.live_nodes < len(self.nodes) or not all(map(_knows_leader, self.auto_admins)):  # noqa: ASYNC110 (it is a number, not an event)
+            while self.auto_admin.live_nodes < len(self.nodes) or not all(map(_knows_leader, self.auto_admins)):  # noqa: ASYNC110 (there is no event to wait for)
                 await asyncio.sleep(PAUSE_S)
             self.router = await self._start_router(stack, self._router_settings)
             if self._replicator_settings is not None:
@@ -412,7 +412,7 @@ def _admin_addresses(cluster_id: str, count: int) -> tuple[str, ...]:
 
 
 def _knows_leader(member: AutoAdmin) -> bool:
-    return member.serving or member.member.leader > 0
+    return member.serving or member.member.leader > 0  # the leader's id, or 0 while none is known
 
 
 async def _kill(node: StorageNode, running: asyncio.Task[Any], server: MemoryServer, seams: Seams) -> None:

@@ -43,7 +43,7 @@ class HandlerProcess(asyncio.SubprocessProtocol):
         self._output = output
         self._api = RuntimeApi(self._kill)
         self._process: asyncio.SubprocessTransport | None = None
-        self._guard = ExitStack()
+        self._guard = ExitStack()  # while open, the process group is killed if this process dies
         self._ended: asyncio.Future[str] = asyncio.Future()  # gets the reason, which completes "The handler ..."
         self._drained: asyncio.Future[None] = asyncio.Future()
         self._line = b""  # the output since the last newline
@@ -77,6 +77,7 @@ class HandlerProcess(asyncio.SubprocessProtocol):
         seconds = max(LOAD_S, self._handler.timeout_s)
         if not await self._await(self._api.loaded, seconds, f"did not finish in {seconds:g} s"):
             raise HandlerError(f"While it was loading, the handler {self._ended.result()}", was_called=False)
+        # `loaded` has None after a success, and otherwise the error that the process has posted.
         if (posted := self._api.loaded.result()) is not None:
             self._kill("could not be loaded")
             raise posted_error(posted.body, self._handler, was_called=False)
@@ -90,6 +91,7 @@ class HandlerProcess(asyncio.SubprocessProtocol):
         self._api.offer(call)
         if not await self._await(call.posted, seconds, f"timed out after {seconds:g} s"):
             raise HandlerError(f"The handler {self._ended.result()}", was_called=call.is_taken)
+        # The result is in. Wait until the process asks for the next event or exits, so that `is_usable` is accurate.
         either: list[asyncio.Future[Any]] = [call.followed, self._ended]
         await asyncio.wait(either, timeout=NEXT_REQUEST_S, return_when=asyncio.FIRST_COMPLETED)
         posted = call.posted.result()

@@ -43,7 +43,7 @@ class CodeWatch:
             return self._version
 
     def include(self, paths: Iterable[str]) -> None:
-        """Watch these files from now on. That in itself is no change."""
+        """Also watch these files, which a process has bundled. Adding them does not change the version."""
         for path in islice(paths, max(0, ENTRIES_MAX - len(self._bundled))):
             self._bundled.setdefault(path, _file_state(path))
 
@@ -54,11 +54,13 @@ class CodeWatch:
         suffixes = SUFFIXES[handler.runtime] + (TYPESCRIPT if handler.runtime == "node" else ())
         places = ((handler.folder, handler.name), *handler.build.outputs)
         paths = [str(handler_file(name, folder, handler.runtime) or "") for folder, name in places]
-        if handler.build.project and any(paths):  # a build does not say which files it has bundled
+        # A handler's file may be a build's output, whose inputs are unknown. So watch the whole project's folder.
+        if handler.build.project and any(paths):
             paths += source_paths(handler.build.project, suffixes)
         paths += source_paths(handler.folder, suffixes)
         for layer in handler.layers:
             paths += islice(source_paths(layer.folder, suffixes, skipped=()), LAYER_FILES_MAX)
+        # Bundled files enter the hash only as a count of edits, so that `include` leaves the version as it is.
         for path, known in self._bundled.copy().items():
             state = _file_state(path)
             if state != known:

@@ -145,6 +145,7 @@ def find_handler(
         raise SetupError(f"The handler {name} is a file; name its function, as in {module}.handler.")
     runtime = runtime or _runtime_of(name, folder)
     code = choose_code(name, folder, runtime or "node", build)
+    # `code.entry` is set if a source file has to be compiled when the process starts.
     file = code.entry or handler_file(code.name, code.folder, runtime or "node")
     # Without a file, Python may still import the module from elsewhere, and Node from a layer or a package.
     if not file and runtime != "python" and not (runtime and (layers or _is_package(name, folder))):
@@ -159,6 +160,7 @@ def find_handler(
 
 
 def _runtime_of(name: str, folder: Path) -> Runtime | None:
+    """Return the runtime that can load the handler as it is, or None, as for TypeScript that is not built yet."""
     found = [each for each in SUFFIXES if handler_file(name, folder, each)]
     if len(found) > 1:
         raise SetupError(f"{folder} has both Python and JavaScript for the handler {name}; name the runtime.")

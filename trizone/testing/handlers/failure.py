@@ -49,6 +49,7 @@ def posted_error(body: bytes, handler: Handler, *, was_called: bool) -> HandlerE
         details.append(f"Lambda's runtimes include the AWS SDK, but here it must be installed: {command}")
     elif _MISSING_MODULE.search(text):
         place = "python" if handler.runtime == "python" else "nodejs/node_modules"
+        # Name the layers that lack the runtime's folder. A layer whose `prefix` is that folder is mounted as it.
         top = place.partition("/")[0]
         details += [
             f"The layer {each.archive or each.folder} has no folder {top}; Lambda looks for its modules in {place}/."

@@ -3,6 +3,9 @@
 A mapping is Lambda's event source mapping, which connects a stream to a function and has its checkpoint. A consumer
 reads the stream through a host, its interface to the cluster, and gives the batches to a sink, which calls the
 function. This module finds or creates the mapping, runs the consumer, and tells the user what holds up the delivery.
+
+Only one process at a time delivers a mapping's batches: its owner, which holds a lease. `consumer.term` is None unless
+this process is the owner. The mapping's saved `progress` names the owner as "host:pid/token".
 """
 
 from __future__ import annotations
@@ -143,6 +146,7 @@ class Follower:
         """Return the ARN of the table's stream, after enabling one if that is wanted, or ""."""
         table = self._wanted.table
         enable = self._wanted.enable_stream
+        # Once attached, enable only a table that never had a stream, so that one that the user disables stays off.
         return await _in_thread(attachment.stream_of, self._router, table, enable=enable, if_new=bool(self.mapping))
 
     async def _create(self, stream: str, options: MappingOptions) -> str:
@@ -214,7 +218,7 @@ class Follower:
         """Return the stream to follow after the mapping or its stream has ended, or report why not and return ""."""
         wanted = self._wanted
         mapping = self.mapping
-        stream: str | None
+        stream: str | None  # None if the table is gone, and "" if it has no stream
         if wanted.uuid is not None:
             stream = mapping["EventSourceArn"]
             is_own = True
@@ -236,6 +240,7 @@ class Follower:
         return ""
 
     async def _reporting_errors(self, work: Callable[[], Awaitable[T]]) -> T | None:
+        """Return the result of `work`. If a request fails or times out, tell the user and return None."""
         try:
             return await work()
         except (ApiError, TimeoutError) as error:

@@ -103,7 +103,7 @@ class ClusterFunctions:
     async def wait(self, seconds: float, cascade: bool) -> Problem | None:
         """Wait until all enabled mappings have caught up. With `cascade`, that includes the functions' own writes.
 
-        Return the oldest failure that was not reported yet, or else the timeout, or else None.
+        Return the oldest failure that was not reported yet, or else the timeout, or None after a success.
         """
         watched: dict[str, _Watched] = {}
         is_late = True
@@ -122,19 +122,20 @@ class ClusterFunctions:
     async def _catch_up(self, watched: dict[str, _Watched], limit: asyncio.Timeout) -> bool:
         """Wait until the writes made so far are handled. Return whether there was anything to wait for.
 
-        All progress is read before any listing. A function's writes precede its checkpoint, so they are then listed.
+        The checkpoints of all mappings are read before any shards are listed. A function writes before its checkpoint
+        is saved, so the listings then include the writes of every finished call.
         """
         pause_s = PAUSE_MIN_S
         loop = asyncio.get_running_loop()
         has_waited = False
-        unlisted = True  # until the shards of all mappings have been listed
+        needs_listing = True  # until the shards of all mappings have been listed
         while not self.is_closed:
             try:
-                await self._load(watched, anew=unlisted)
+                await self._load(watched, anew=needs_listing)
                 for each in watched.values():
                     if each.is_behind:
                         await self._update_is_behind(each)
-                unlisted = False
+                needs_listing = False
                 if not any(each.is_behind for each in watched.values()):
                     return has_waited
             except ApiError:

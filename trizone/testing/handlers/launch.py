@@ -46,6 +46,7 @@ class Launch:
         }
         layered: list[str] = []  # the layers' folders of modules
         libraries = [str(folder) for folder in handler.libraries]
+        # Strict rules are optional imitations of AWS's behaviour. These two concern Node handlers with a callback.
         settings: dict[str, Any] = {
             "refusesCallbacks": StrictRule.CALLBACK_ON_NODE_24 in handler.strict_rules,
             "waitsForKept": StrictRule.KEPT_OPEN_AFTER_CALLBACK in handler.strict_rules,
@@ -59,7 +60,7 @@ class Launch:
             settings["layers"] = [os.path.realpath(each.folder) for each in handler.layers]
             self._rewrite_search_paths(lambda path: relocated(path, opt))
             self._set_paths("PATH", self.environment.get("PATH", os.defpath), str(opt / "bin"))
-        if code.entry:
+        if code.entry:  # a source file that the Node runner must compile before it can load the handler
             libraries = [str(folder) for folder in node_libraries(code.entry.parent)] + libraries
             compiler = {"esbuild": str(code.esbuild)} if code.esbuild else {"typescript": str(code.typescript)}
             settings["bundle"] = {

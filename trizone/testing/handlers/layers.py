@@ -52,6 +52,7 @@ def merge_layers(layers: Sequence[Layer], target: Path) -> None:
             continue
         entries = {prefix: folder} if prefix else {each.name: each for each in folder.iterdir()}
         for name, path in entries.items():
+            # Folders of the same name are merged, while a file replaces everything before it.
             found[name] = [*found[name], path] if path.is_dir() else [path]
     target.mkdir()
     for name, paths in found.items():
@@ -74,7 +75,10 @@ def module_folders(opt: Path, language: str, lambda_runtime: str) -> list[str]:
 
 
 def relocated(path: str, opt: Path) -> str:
-    """Return where the layers have a path of /opt. What they lack, such as /opt/homebrew, stays as it is."""
+    """Translate a path under /opt into one under `opt`, the folder of the merged layers.
+
+    The path stays as it is if the layers lack its top folder, as for /opt/homebrew, or if only the machine has it.
+    """
     parts = Path(path).parts
     top_entry = opt.joinpath(*parts[2:3])
     if parts[:2] != ("/", "opt") or not os.path.lexists(top_entry):

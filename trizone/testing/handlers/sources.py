@@ -48,7 +48,11 @@ class Build:
 
 
 class Code(NamedTuple):
-    """The handler `name` in `folder`. `entry` is to be compiled by `esbuild` or `typescript`, a package's folder."""
+    """The code that a process runs: the handler `name` in `folder`.
+
+    If `entry` is set, that source file must be compiled first. Either `esbuild` or `typescript` is then the folder of
+    the npm package that compiles it.
+    """
 
     folder: Path
     name: str
@@ -69,6 +73,7 @@ def choose_code(name: str, folder: Path, runtime: Runtime, build: Build) -> Code
         return Code(folder, name)
 
     # Prefer the newest output of a build, if no source has changed since.
+    # `plain == entry` means that the source can run unbuilt, and `output == plain` that it was compiled in place.
     places = [] if plain and build.options is None else list(build.outputs)
     if plain != entry:
         places.append((folder, name))

@@ -56,7 +56,7 @@ class ThreadSink:
                     call.cancel()  # or a late result would be sent to a loop that has ended
             if self._closed.done():
                 return NotCalled("The test has ended")
-        if call.cancelled():
+        if call.cancelled():  # `cancel` has no effect on a finished call, so this one has timed out
             late = f"The function timed out after {self._timeout_s:g} s{self._place(request_id)}"
             return self._raised(TimeoutError(late), request_id)
         result = call.result()

@@ -54,7 +54,7 @@ class ChildEnvironments:
     def export(self) -> None:
         """Update the variables that children inherit, also those that C code starts.
 
-        `os.environ` does not show them, so that `os.environ.setdefault` in the suite's imports still works.
+        It uses `os.putenv`, which bypasses `os.environ`, so `os.environ.setdefault` in the suite's imports still works.
         """
         changes = self._changes(os.environ)
         for name in self._exported - changes.keys():
@@ -99,6 +99,7 @@ class ChildEnvironments:
         if not self.is_active:
             return missing
         named = environment.get(ENDPOINT_VARIABLES[0]) or environment.get("AWS_ENDPOINT_URL", "")
+        # Keep an endpoint that leads to a test's own `trizone.Cluster`, or to a key or region of the test server.
         is_kept = is_own_cluster(named) or named.startswith(f"{self._endpoint}/")
         return missing | redirection(environment, named if is_kept else self._endpoint, self._defaults)
 

@@ -36,7 +36,10 @@ def patch_identities(patches: Patches, is_off: Callable[[], bool]) -> None:
 
 
 def _sign(original: _Method, signer: Any, operation_name: str, request: Any, *arguments: Any, **keywords: Any) -> Any:
-    """Leave a request unsigned if there are no credentials, or if fetching them would call AWS."""
+    """Leave a request unsigned if there are no credentials, or if fetching them would call AWS.
+
+    A request to a `trizone.Cluster` that the test has started itself is signed as usual.
+    """
     credentials = signer._credentials
     needs_aws = credentials is None or hasattr(credentials, "refresh_needed")
     if needs_aws and signer.signing_name == SIGNING_NAME and not is_own_cluster(request.url):

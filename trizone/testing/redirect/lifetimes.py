@@ -50,7 +50,11 @@ class TableLifetimes:
             self.reset("test")
 
     def reset(self, scope: ResetScope = "all") -> None:
-        """Delete the tables of this scope, and load the seed again."""
+        """Delete the tables of this scope, and load the seed again.
+
+        "mock" means the tables created under moto's mock, and "seed" only the seed's. "test" and "check" mean those
+        created since the test, or the run of `pytest --trizone-check`, began.
+        """
         self._server.call("reset", scope=scope, seed=self.seed, in_place=self.keeps_faults)
 
     def _mock_is_reset(self, original: Callable[..., None], backend: object) -> None:

@@ -43,8 +43,9 @@ class MotoStacks:
     ) -> Any:
         """Create the table on the server and then in moto, whose copy gets the label of the real stream."""
         stream_label = None if self._is_off() else self._deploy(name, resource, region, others.get("earlier_name"))
-        if stream_label is not None:
-            _motos_tables(account, region).pop(name, None)  # the suite may have deleted Trizone's
+        if stream_label is not None:  # the server has deployed it, with or without a stream
+            # A DeleteTable of the suite reaches only Trizone, so moto may still have an old table of this name.
+            _motos_tables(account, region).pop(name, None)
         table = original(model, name, resource, account, region, **others)
         if stream_label:
             table.latest_stream_label = stream_label
@@ -63,6 +64,7 @@ class MotoStacks:
         if "TableName" not in properties and properties.get("KeySchema") == old.schema:
             name = old.name  # only a table that is replaced gets a newly generated name
         _motos_tables(account_id, region_name).pop(old.name, None)
+        # This calls the patch `_create`, which passes `earlier_name` on so that the server updates that table.
         new = model.create_from_cloudformation_json(name, resolved, account_id, region_name, earlier_name=old.name)
         new.logical_resource_id = logical_id
         new.type = TABLE  # for moto 4

@@ -64,7 +64,10 @@ class SuitePlugin:
         return None if has_own_cluster(request) else SuiteServer(self._run).faults
 
     def seed_early(self, request: pytest.FixtureRequest, scopes: tuple[str, ...]) -> Iterator[None]:
-        """Load the seed for fixtures of a wider scope, if its own fixture has one of these scopes."""
+        """Load the seed at the start of a session, module or class, so that the fixtures of that scope find its tables.
+
+        pytest allows this only if `trizone_seed` has one of `scopes`, which are those that are at least as wide.
+        """
         before = self._run.tables.seed
         if _definitions(request, SEED)[-1].scope in scopes:
             self._run.tables.use_seed(str(self._seed_of(request) or ""))

@@ -27,7 +27,10 @@ class MarkerPlugin:
 
     @pytest.hookimpl(tryfirst=True)
     def pytest_runtest_call(self, item: pytest.Item) -> None:
-        """Apply the marker again, since the set-up may have torn down a wider fixture for its next parameter."""
+        """Apply the test's marker again, just before its body runs.
+
+        The set-up may have torn down a parametrized fixture of a wider scope, whose finalizer applies its own marker.
+        """
         self._run.leave_to_mock(_is_marked(item))
 
     @pytest.hookimpl(hookwrapper=True)

@@ -7,6 +7,9 @@ adds to botocore's prepared request:
 - `trizone_seconds` is the read timeout. Its presence marks the request as redirected.
 - `trizone_may_block` says whether moto's hook may send the request with blocking I/O.
 - `trizone_is_withheld` marks a request for AWS from a test that is left to its mock. Sending it raises an error.
+
+Two kinds of request keep their destination: those of a test that is "left to its mock" by the marker `trizone_off`, and
+those for an "own cluster", a `trizone.Cluster` that a test has started itself.
 """
 
 from __future__ import annotations
@@ -49,8 +52,8 @@ class Redirect:
         self.region = ""
         self.hidden: dict[str, str | None] = {}
         self.origin: Callable[[int], str] | None = None
-        """For a check: gives the origin header, for the port of the test's own cluster or 0. The server then relays
-        the requests for such clusters, so that it sees them too."""
+        """Set by `pytest --trizone-check`: returns a header that names the line making the request. It takes the port
+        of an own cluster, or 0. The server then relays the requests for own clusters, so that it sees them too."""
         self.is_off = False
         """Whether the running test is left to its mock."""
         self._server = server
@@ -92,7 +95,7 @@ class Redirect:
         self.region = region
         self._endpoints.add(endpoint)
         if is_mocking() or _is_for_aws(prepared):
-            prepared.headers[MOCKED_HEADER] = b"1"
+            prepared.headers[MOCKED_HEADER] = b"1"  # a table that this creates is deleted when moto is reset
         is_create = ".CreateTable" in repr(prepared.headers.get("X-Amz-Target"))
         if is_create and (body := capacities.on_demand_if_null(prepared.body)):
             prepared.body = body

@@ -31,14 +31,14 @@ class RegionalFaults(Faults):
             fault = dumps([kind, options], default=float)
         except (TypeError, ValueError):
             raise FaultError("The options of a fault must be numbers or texts.") from None
-        self._run.tables.keeps_faults = True
+        self._run.tables.keeps_faults = True  # a reset must now keep the clusters, or their faults would be lost
         found = self._run.region_of(str(options.get("table") or ""))
         return int(self._call("add_fault", region=self._region or found, fault=fault))
 
     def _request(self, method: str, id_: int | None) -> list[FaultStatus]:
         """List (GET) or end (DELETE) one fault, or all if `id_` is None. Return their statuses."""
         regions = [self._region or self._run.region_of()]
-        if id_ is None and not self._region:
+        if id_ is None and not self._region:  # ask every region in use
             regions = self._run.process.call("regions", table="")
         replies = (self._call("faults", region=region, method=method, id_=id_) for region in regions)
         return [self._status(members) for reply in replies for members in reply]

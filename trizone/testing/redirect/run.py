@@ -53,6 +53,7 @@ class SuiteRun:
         self._redirect = Redirect(self.process, patches, self.warnings.append)
         stack.callback(self._redirect.close)
         patch_identities(patches, self._is_off)
+        # These two constructors install patches, which keep the objects alive.
         MotoStacks(self.process, patches, self._is_off, self.warnings.append)
         MotoBuckets(self.process, patches, self._is_off, self.warnings.append)
         stack.enter_context(changed_environment({"AWS_EC2_METADATA_DISABLED": "true"}))
@@ -78,7 +79,7 @@ class SuiteRun:
         return self._redirect.is_off
 
     def label_requests(self, origin: Callable[[int], str]) -> None:
-        """Give each request the header that a check needs; see `Redirect.origin`."""
+        """Give each request a header from `origin`, which tells `pytest --trizone-check` the line that made it."""
         self._redirect.origin = origin
 
     def set_endpoint_variables(self) -> None:
@@ -87,7 +88,7 @@ class SuiteRun:
         for name, value in variables.items():
             previous = os.environ.get(name)
             if previous != value:
-                self._redirect.hidden[name] = previous
+                self._redirect.hidden[name] = previous  # the suite's own value, or None, to be restored later
         set_variables(variables)
 
     def restore_endpoint_variables(self) -> None:
@@ -117,7 +118,7 @@ class SuiteRun:
 
     def end_faults(self, test: str) -> None:
         """End the faults of this test, and note those that no request has met."""
-        if self.tables.keeps_faults:
+        if self.tables.keeps_faults:  # true once the test has set a fault
             self.tables.keeps_faults = False
             self.warnings += [f"a fault was never hit: {fault} in {test}" for fault in self.process.call("end_faults")]
 

@@ -93,14 +93,14 @@ class Front:
         """Route a request to its owner's cluster, or to this server's own routes."""
         options = self._options
         owner = NOBODY
-        if options.isolates:
+        if options.isolates:  # "regions" or "keys" get separate clusters; with "" all requests share one
             signature = request.headers.get(b"authorization", b"")
             owner, request.target = owner_of(request.target, signature, signed_key_counts=options.isolates == "keys")
         if request.headers.get(b"x-amz-target", b"").startswith(b"DynamoDB"):
             self.requests += 1
             respond = partial(self._report, owner, request, respond)
         try:
-            if request.target.startswith(b"/key/"):
+            if request.target.startswith(b"/key/"):  # `owner_of` would have removed a usable prefix
                 raise validation(
                     "--key KEY and endpoints with /key/KEY need a key, and a server started with --isolate."
                 )
@@ -110,7 +110,7 @@ class Front:
                 check_body_size(request, f"{RESET_PATH} or {CLOCK_PATH}")
                 if self._changes >= CHANGES_MAX:
                     raise unavailable("Too many resets and advances of the clock are waiting")
-                request.leave_intake()
+                request.leave_intake()  # releases its share of the server's memory budget for request bodies
                 self._changes += 1
                 self._tasks.essential(self._serve(owner.key, request, respond))
             else:
@@ -157,6 +157,7 @@ class Front:
         if request.target == CLOCK_PATH.encode():
             seconds = _body(request, AdvanceRequest).seconds
             return ClockReply(await self.tenants.advance_clock(key, seconds))
+        # `prepare` loads the initial tables and items of --stack and --seed.
         prepare = None if _body(request, ResetRequest).empty else self._options.prepare
         await self.tenants.reset(key, prepare)
         if not self._options.isolates:

@@ -37,6 +37,7 @@ class MockTables:
         tables = await tenant.tables()
         earlier_id = tables.get(earlier_name or "", "")
         earlier = (tenant.owner, earlier_id)
+        # An existing table may only be updated, and only if one of these stacks has created it.
         if name in tables and (name != earlier_name or earlier not in self._stacks):
             raise resource_in_use(f"Table already exists: {name}")
         stack = self._stacks.get(earlier) or f"moto-{uuid.uuid4().hex}"

@@ -66,12 +66,14 @@ async def running_server(
         is_local = ipaddress.ip_address(ports.resolve(up.host)).is_loopback
         if not (is_local or up.container):
             raise CommandError(f"A single process checks no signatures, so it cannot serve --host {up.host}.")
+        # This only reserves the port. A second socket listens on it below, once the cluster is ready.
         host, port = stack.enter_context(ports.hold(up.port, up.host)).getsockname()
         endpoint = f"http://{ports.HOST if host == ports.ALL_ADDRESSES else up.host}:{port}"
         defaults = {} if is_local else {"faults": "off"}
         console = None
         if up.console:
             console_host = host if up.container else ports.HOST
+            # `up.port and port` stays 0 for --port 0, which asks for any free port.
             console = ConsoleListener(up.console_port, up.port and port, enforces=False, host=console_host)
             defaults["console_url"] = console.url
         options = replace(options, settings={**defaults, **options.settings})
@@ -99,7 +101,10 @@ async def running_server(
 
 
 def prepare_process(options: ServerOptions, directory: DataDirectory | None = None) -> None:
-    """Set up logging, limits and the garbage collector. Call it first: an existing cluster would never be freed."""
+    """Set up logging, limits and the garbage collector.
+
+    Call it before any cluster starts. It exempts all existing objects from collection, so they would never be freed.
+    """
     configure_logging(options.router.log_format, options.router.log_level if directory else "error", "server")
     (terminal,) = logging.root.handlers
     terminal.setLevel(logging.ERROR)
@@ -115,6 +120,7 @@ def prepare_process(options: ServerOptions, directory: DataDirectory | None = No
 
 
 async def _start_first_cluster(front: Front) -> None:
+    """Wait until the cluster of the default access key and region (`NOBODY`) is ready. Raises CommandError."""
     try:
         await front.tenants.of(NOBODY).services()
     except ApiError as error:

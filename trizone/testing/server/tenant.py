@@ -72,7 +72,7 @@ class Tenant:
 
     async def services(self) -> Services:
         """Return the services once they have started. Raises ApiError if that has failed, or the cluster has ended."""
-        while not self._starting.done():
+        while not self._starting.done():  # a loop, because `handle` may replace the task to load a seed
             await asyncio.wait([self._starting])
         if self._failure is not None:
             raise self._failure.detached()
@@ -84,6 +84,7 @@ class Tenant:
         self._unanswered[id(request)] = request, respond
         self.is_idle = False  # a reset may have come since the request was routed here
         if self._due is not None and self._services is not None and request.method in (b"POST", b"PUT"):
+            # Load the pending seed. Without `_services`, requests are held until `_open` has finished.
             self._starting = start(partial(self._open, self._services, self._due))
             self._services = None
             self._due = None
@@ -127,7 +128,7 @@ class Tenant:
         """Stop the cluster and remove its data."""
         self._failure = unavailable("The test server was reset or stopped during this request")
         for request, _ in list(self._unanswered.values()):
-            self._pass_on(request)
+            self._pass_on(request)  # answers it with the failure
         if self._loader is not None:
             self._loader.close()
         await asyncio.wait([self._starting])
@@ -184,7 +185,7 @@ class Tenant:
     def _pass_on(self, request: HttpRequest) -> None:
         """Give the request to the router, hold it until the cluster is ready, or answer it with an error."""
         if self._failure is not None:
-            request.leave_intake()
+            request.leave_intake()  # releases its share of the server's memory budget for request bodies
             self._answer(request, error_response(self._failure))
         elif self._services is not None:
             self._services.router.queue.add(request, partial(self._answer, request))

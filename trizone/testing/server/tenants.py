@@ -1,6 +1,7 @@
 """Creates and resets the test server's clusters, its tenants: one for each access key and region, made on demand.
 
-All regions of an access key share a clock, which tests can advance.
+All regions of an access key share a clock, which tests can advance. A reset either ends a cluster or, more quickly,
+empties it for reuse. An emptied cluster `is_idle` until it is asked for again.
 """
 
 from __future__ import annotations
@@ -71,6 +72,7 @@ class Tenants:
         ending: list[Tenant] = []
         for state in self._states(key):
             async with state.turn:
+                # Reuse a cluster only if it needs no initial data, and its clock has not been advanced.
                 may_keep = prepare is None and not state.clock.offset and len(list(self)) <= KEPT_CLUSTERS_MAX
                 for region, tenant in list(state.regions.items()):
                     if tenant in spared:
@@ -104,7 +106,7 @@ class Tenants:
                     await advance_clock(state.clock, regions, seconds)
                 except (ValueError, TimeoutError) as error:
                     raise validation(str(error)) from None
-        return state.clock.wall()
+        return state.clock.wall()  # the last state is the key's own, or for all keys the template
 
     def _states(self, key: str) -> list[_KeyState]:
         return [self._state(key)] if key else [*self._keys.values(), self._later_keys]

@@ -2,6 +2,9 @@
 
 A trial injects one fault into one test. For Jest and Vitest, `node_hook.cjs` tells the tests apart, so one round can
 hold a trial for each test. Any other command counts as a single test.
+
+A `Plan` maps each test of a round to its trial. `CheckSession` makes the plans and judges the results. A `Monitor` in
+the test server's HTTP handler (`Front`) injects the faults, and records each request with its reply as an `Exchange`.
 """
 
 from __future__ import annotations
@@ -43,7 +46,9 @@ from trizone.toolkit.terminal.progress import warn
 
 HOOK: Final = Path(__file__).with_name("node_hook.cjs")
 TRIALS: Final = 2
+"""How many trials each kind of fault gets at one call site."""
 REPEATS: Final = 2
+"""How often in a row a trial leaves a batch partly unprocessed."""
 TIMEOUT_S: Final = 15.0
 """A rerun is stopped after this time plus `SLOWDOWN_MAX` times the duration of the first run."""
 SLOWDOWN_MAX: Final = 2
@@ -54,7 +59,10 @@ FAILS: Final = "The command fails without any fault, so Trizone cannot tell what
 
 
 class _HookEvent(msgspec.Struct):
-    """A line from the Node hook: how a `test` has ended, or whether the remainder of a `request` was read."""
+    """A line from the Node hook: either how a `test` has ended, or what became of the reply to a `request`.
+
+    `looked` says whether the code has read the reply's member for unfinished work, such as UnprocessedItems.
+    """
 
     test: str = ""
     outcome: Literal["passed", "assertion", "crash", "error"] = "passed"
@@ -101,6 +109,7 @@ async def check_program(
             environment = dummy_environment(os.environ, started.endpoint, options.region)
             program = _Program(command, environment, front, stop, folder, session.options.root)
             code, runs = await program.first_run()
+            # There is nothing to check without requests, or if the command fails and counts as a single test.
             if not front.requests or (code and WHOLE in runs):
                 if code:
                     say(FAILS)
@@ -168,6 +177,7 @@ class _Program:
             if exchanges := [each for each in whole.exchanges if each.origin.test == test]:
                 outcome: Literal["stopped", "failed"] = "stopped" if whole.outcome == "stopped" else "failed"
                 runs[test] = replace(whole, exchanges=exchanges, outcome=outcome)
+        # The session needs at least one result to make progress.
         return runs or {test: RecordedRun([], "failed") for test in plan}
 
     async def _run(self, plan: Plan, output: IO[bytes] | None) -> tuple[int, RecordedRun, list[_HookEvent]]:

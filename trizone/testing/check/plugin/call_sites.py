@@ -65,13 +65,15 @@ class CallSites:
                 if function == "_run" and _module(frame) == "asyncio.events":
                     break  # whoever runs the event loop need not have started this task
                 if function == "_call_unwatched" and _module(frame) == "trizone.testing.check.plugin.results":
-                    return found[::-1], True  # a handler's second call is no part of its first
+                    # The check repeats a stream's handler from there, with its first call still on the stack.
+                    return found[::-1], True
                 # A test's patch of botocore, as is common with moto, is not the author of the request.
                 if function == "_api_call" and _module(frame) == "botocore.client":
                     is_test_inside = False
             elif role == "test" and not found:
                 is_test_inside = True
             elif role == "test" or is_test_inside:
+                # Either the walk has reached the calling test, or the application has called back into test code.
                 if function in _TEARDOWNS:
                     return [], True
                 return found[::-1], True
@@ -88,6 +90,7 @@ class CallSites:
         return known
 
     def _classify(self, filename: str) -> SourceFile:
+        """Decide from a file's path whether it belongs to the application, its tests or a library."""
         path = Path(os.path.normpath(self._root / filename))
         if _INSTALLED.intersection(path.parts):
             # The project may be installed, as by tox. Then its source is here too.

@@ -3,6 +3,8 @@
 For `pytest --trizone-check`, the origin tells the test server which line of the application has made a request. It is
 read from the stack, and followed across tasks and thread pools. During a rerun this module also records what the
 application's functions return, and whether they read a reply's remainder, such as UnprocessedItems.
+
+A `Trial` is a rerun with one fault at one line. The fault "duplicate-batch" gives a stream's handler its event twice.
 """
 
 from __future__ import annotations
@@ -59,7 +61,11 @@ class Origins:
         self._repeats = trial if trial and trial.kind == "duplicate-batch" else None
 
     def end(self) -> tuple[dict[str, bool], dict[str, list[Ending | None]]]:
-        """Stop labelling, and return the test's `RecordedRun.looked` and `RecordedRun.endings`."""
+        """Stop labelling, and return two maps by request id.
+
+        The first says whether the reply's remainder was read. The second has what each of the application's functions
+        on the request's stack returned or raised, outermost first, or None where that is unknown.
+        """
         known = self._returns.endings if self._returns else {}
         looked = self._looked
         endings = {request: list(map(known.get, frames)) for request, frames in self._stacks.items()}
@@ -83,7 +89,10 @@ class Origins:
             self.is_paused = before
 
     def header(self, port: int) -> str:
-        """Return the `Origin` of the request that this thread is preparing, as ASCII."""
+        """Return the `Origin` of the request that this thread is preparing, as JSON for an HTTP header.
+
+        `port` is that of the test's own `trizone.Cluster` if the request is for one, and otherwise 0.
+        """
         origin = Origin(port=port)
         _REQUEST.set("")
         if callers := self._callers():
@@ -157,7 +166,8 @@ class Origins:
         for frame, _, _ in callers:
             if (arguments := _stream_arguments(frame)) is None:
                 continue
-            # The name leads to the handler with its decorators, which may be what makes it safe to repeat.
+            # Look the handler up by name to include its decorators, which may be what makes it idempotent.
+            # `called` is then the frame of the outermost decorator.
             name = frame.f_code.co_name
             handler: Any = frame.f_globals.get(name)
             if _is_method(frame):

@@ -2,6 +2,9 @@
 
 The first run shows the sites, the lines at which the application calls DynamoDB. A trial then reruns one test with a
 fault at one site. `CheckSession` chooses and judges the trials. See docs/using/check.md.
+
+The test server, a child process that `SuiteRun.process` controls, records the requests and injects the faults. In this
+process, `Origins` labels each request with its site. While it is paused, requests count as the test's and get no fault.
 """
 
 from __future__ import annotations
@@ -29,7 +32,9 @@ from trizone.testing.redirect.run import SuiteRun
 from trizone.toolkit.terminal.text import counted
 
 TRIALS: Final = 3
+"""How many trials each kind of fault gets at one site."""
 REPEATS: Final = 3
+"""How often in a row a trial leaves a batch partly unprocessed."""
 OUTPUT_MAX: Final = 20_000
 DOTS_PER_LINE: Final = 60
 SLIPS: Final = (KeyError, IndexError, TypeError, AttributeError, StopIteration, UnboundLocalError, ZeroDivisionError)
@@ -190,7 +195,8 @@ class CheckPlugin:
         item, self._usual_s = self._items[test]
         self._run.tables.reset("check")
         self._begin(trial, is_rerun=True)
-        if vars(item).get("_instance", item) is None:  # pytest 8.2.2 clears a TestCase's, and would not make another
+        # pytest 8.2.2 sets a TestCase's cached instance to None, and makes another only if the attribute is missing.
+        if vars(item).get("_instance", item) is None:
             delattr(item, "_instance")
         runtestprotocol(item, nextitem=None)
         return {test: self._end()}
@@ -229,6 +235,7 @@ class CheckPlugin:
         """Return the command line that repeats the trial."""
         _, separator, name = trial.test.partition("::")
         test = os.path.relpath(self._items[trial.test][0].path, self._session.options.root) + separator + name
+        # `outside` is set if the project has not installed Trizone, so that plain pytest would lack the plugin.
         launcher = ("trizone", "run", "--pytest", "--") if self._run.process.outside else ()
         return shlex.join((*launcher, "pytest", "--trizone-check", f"--trizone-only={selector(trial)}", test))
 

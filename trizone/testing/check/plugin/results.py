@@ -2,6 +2,8 @@
 
 A remainder is a member of a reply that says that work remains, such as UnprocessedItems or LastEvaluatedKey.
 `pytest --trizone-check` uses these observations to tell code that drops it from code that passes it to its caller.
+
+A result is flattened to `Values`, texts by path such as {"result.items.*.id": "7"}, so that runs can be compared.
 """
 
 from __future__ import annotations
@@ -97,7 +99,10 @@ class ReturnWatch:
                 self._call_unwatched(self.after_return.pop(frame))
 
     def _call_unwatched(self, work: Callable[[], object]) -> None:
-        """Call `work` from the profiler's hook, which gets no events meanwhile. Only an error is noted."""
+        """Call `work` from the profiler's hook, which gets no events meanwhile.
+
+        The ends of the frames that `work` adds to `endings` are therefore not seen. If it raises, all count as raising.
+        """
         known = set(self.endings)
         try:
             work()

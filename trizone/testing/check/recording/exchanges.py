@@ -59,6 +59,7 @@ def exchange_of(
     expression = _expression(body)
     site: CallSite | None = CallSite(table=_RANDOM_PART.sub("*", table), operation=operation, expression=expression)
     if origin is not None:
+        # An origin without a file marks a request of the test itself, which has no call site.
         site = CallSite(origin.file, origin.line, origin.function, operation=operation) if origin.file else None
     is_page = operation in ("Query", "Scan") or (operation == "ExecuteStatement" and not writes)
     group = DYNAMODB.specs[operation].group
@@ -78,12 +79,17 @@ def exchange_of(
         start=_digest(body.get("ExclusiveStartKey") or body.get("NextToken")),
     )
     if not writes and group != "transaction" and body != consistent(operation, body):
+        # The read is eventually consistent, so note the fault that can make it stale.
         exchange.lag = "stale-index" if f"{first.table}/{first.index_name}" in names else "stale-reads"
     return exchange
 
 
 def key_of(member: RequestMember, names: KeyNames) -> str:
-    """Return a text for the member's key, or for as much of its beginning as the member names."""
+    """Return the member's key as "table/partition key's digest/sort key's digest/".
+
+    The text ends before the first key attribute that the member lacks, so the text of a Query or Scan is a prefix of
+    those of its items. A read of a global index gives just "table/".
+    """
     parts = [member.table]
     is_global_index = f"{member.table}/{member.index_name}" in names
     key_names = () if is_global_index else names.get(member.table, ())

@@ -3,6 +3,11 @@
 A check reruns an application's tests in trials, each with a fault at one call site. The monitor records each request
 with its reply as an `Exchange`. It asks the trial's `Script` whether to disturb the request, which it does by setting
 an ordinary fault just for it.
+
+A tenant is a cluster inside the test server. An `Origin` is a header that names the test and the line of a request.
+The script answers with a `Step`: a `fault` for this request alone, a `lasting` fault that stays set afterwards, or
+`is_stale` for the one read that should miss a write. An empty `Step()` asks for nothing. A lag is a lasting fault that
+makes reads stale, and `Exchange.lag` names the lag that can affect a request, or is "".
 """
 
 from __future__ import annotations
@@ -60,7 +65,8 @@ class Monitor:
     def begin(self, plan: Plan, *, reads_items: bool) -> None:
         """Start to record. A trial for the test "" concerns all requests.
 
-        If the monitor `reads_items` after writes, those reads could use up a test's own fault in its own cluster.
+        With `reads_items`, the monitor also records the written items, and reads them back if necessary. That is
+        optional because such a read could use up a fault that a test has set in its own cluster.
         """
         self._scripts = {test: Script(trial) for test, trial in plan.items() if trial is not None}
         self._exchanges = []
@@ -84,8 +90,9 @@ class Monitor:
     def handle(self, tenant: Tenant, request: HttpRequest, respond: Respond) -> None:
         """Answer a request for the tenant, at once or later.
 
-        A large body keeps its room in the server's intake until the tenant starts the request, or a relayed one is
-        answered. That cannot deadlock, because the monitor's own requests bypass the intake.
+        The intake is the server's memory budget for request bodies. A large body counts against it until the tenant
+        starts the request, or a relayed one is answered. That cannot deadlock, because the monitor's own requests
+        bypass the intake.
         """
         self._tasks.essential(self._serve(tenant, request, respond))
 
@@ -106,6 +113,7 @@ class Monitor:
         cluster = self._cluster(tenant, origin.port if origin and self._is_for_pytest else 0)
         self._has_mappings |= request.target.startswith(_MAPPING_PATHS)
         if request.target.startswith(FAULTS_PATH.encode()) and request.method != b"GET":
+            # While a test has set faults itself, its requests are passed on unrecorded.
             cluster.has_other_faults = request.method == b"PUT"
         service, _, operation = request.headers.get(b"x-amz-target", b"").decode("latin-1").partition(".")
         if operation in _TABLE_CHANGES:
@@ -119,6 +127,7 @@ class Monitor:
         names = cluster.key_names
         exchange = exchange_of(operation, body, members, names, origin)
         if self._has_mappings and not self._is_for_pytest and not exchange.origin.test:
+            # A request that belongs to no test is taken for that of a stream's handler.
             exchange.origin = dataclasses.replace(exchange.origin, trigger="mapping")
         self._keys += len(members)
         script = self._scripts.get(exchange.origin.test) or self._scripts.get("")
@@ -166,6 +175,7 @@ async def _disturbed(
         return await cluster.send(request)
     # A lag is in effect, and is meant for one read. Other reads become consistent if they can, and otherwise end it.
     if step.is_stale:
+        # Read with and without the lag, to learn whether it has changed the answer.
         answer = await cluster.send(request)
         await cluster.end_lasting(exchange.lag)
         fresh_answer = await cluster.send(request)

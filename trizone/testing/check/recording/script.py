@@ -2,6 +2,11 @@
 
 A trial reruns a test with a fault in one request of one call site, the target. The requests that continue or repeat
 the target may get a fault too. `monitor.py` carries out these decisions.
+
+An `Exchange` is a request with its reply. Its `fault` names the fault that has changed the reply, and `left` has a
+batch's unprocessed keys. `start` and `next` stand for a page's start key and continuation key, and are "" without one.
+A trial's `occurrence` is the target's number among the requests of its site. For a stale read, `hidden_write` is the
+number of the application's first write that the read must miss.
 """
 
 from __future__ import annotations
@@ -50,6 +55,7 @@ class Script:
         if is_application and exchange.writes:
             self._writes += 1
         if trial.kind == "duplicate-batch":
+            # This fault repeats a stream's batches and changes no reply, so the target is marked here.
             exchange.fault = trial.fault if is_target else ""
             return Step(lasting=Fault(trial.fault))
         if trial.kind == "stale-read":
@@ -82,6 +88,7 @@ class Script:
         if exchange.start and exchange.start == self._second_page:
             is_short = trial.fault == "empty-page" or exchange.operation == "ExecuteStatement"
             return "short-page" if is_short else "empty-page"
+        # Cut the first page again if the same call asks for it again, as a loop does that omits the start key.
         is_repeat = (exchange.site, exchange.digest) == (trial.site, self._first.digest)
         is_repeat &= exchange.origin.call == self._first.origin.call
         return trial.fault if is_repeat and self._hits < PAGE_REPEATS_MAX else ""
