@@ -2,6 +2,7 @@
 
 A *transform* is the user's template or function, which computes a new item from an old one. The write is *guarded*:
 conditional on every attribute that the transform read or changed, so that it never overwrites a concurrent write.
+A *canonical* item is validated DynamoDB JSON in a normal form, so that equal values compare equal.
 """
 
 from __future__ import annotations
@@ -84,7 +85,7 @@ class GuardedChange(NamedTuple):
 
 
 class ChangePlanner:
-    """Turns a transform into safe writes. Its methods take an item as sent, and raise what a `Transform` does."""
+    """Turns a transform into safe writes. Its methods take an item from a reply, and raise what a `Transform` does."""
 
     def __init__(self, table: Table, transform: Transform, *, allow_removal: bool) -> None:
         self.table = table
@@ -140,6 +141,7 @@ class ChangePlanner:
         new_size = item_size(new)
         units = capacity.write_units(charged_size(self.table, old, old_size), charged_size(self.table, new, new_size))
         for projection in self._projections:
+            # An entry is None if the index lacks the item. The table's key never changes, so b"" stands in for it.
             before = projection.entry(b"", old, dump(old), old_size)
             after = projection.entry(b"", new, dump(new), new_size)
             units += capacity.index_write_units(

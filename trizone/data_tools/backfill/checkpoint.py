@@ -21,6 +21,8 @@ FORMAT: Final = 1
 Verdict: TypeAlias = Literal["changed", "unchanged", "lacking", "deleted", "failed", "remaining", "late", "checked"]
 """What happened to an item.
 
+A "lacking" item misses an attribute from which the new value is computed.
+
 The final pass gives the last three: a "remaining" item still needs the change, a "checked" one does not, and a "late"
 one fails there after a first pass without failures.
 """

@@ -1,4 +1,8 @@
-"""Stores a backfill's checkpoint and its list of failed items. The list's file is also the lock against other runs."""
+"""Stores a backfill's checkpoint and its list of failed items. The list's file is also the lock against other runs.
+
+A backfill applies the user's transform to every item of a table. The checkpoint's `subject` identifies both. Its
+`failed_bytes` and `undo_bytes` are the sizes that the list and the undo file (the old values) had when it was saved.
+"""
 
 from __future__ import annotations
 
@@ -22,6 +26,7 @@ class CheckpointFiles(CheckpointFile):
 
     def __init__(self, path: Path) -> None:
         super().__init__(path, "backfill", ".failed.jsonl")
+        # The base class has opened and locked the file with that suffix.
         self.failed_path = self._lock_path
         self._failed = self._lock
 
@@ -38,7 +43,7 @@ class CheckpointFiles(CheckpointFile):
             if difference := saved.subject.difference(fresh.subject):
                 is_same_table = replace(saved.subject, transform=fresh.subject.transform) == fresh.subject
                 if is_same_table and not saved.count("changed"):
-                    return fresh  # a corrected transform
+                    return fresh  # the earlier transform changed nothing, so a corrected one may simply start over
                 raise self.unusable(f"is for {difference}")
             if self.failed_path.stat().st_size < saved.failed_bytes:
                 raise self.unusable(f"has lost its list of failed items, {self.failed_path}")

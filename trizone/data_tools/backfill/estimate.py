@@ -33,6 +33,7 @@ def estimate(
 ) -> Estimate:
     """Extrapolate a sample of `size` bytes to the table that DescribeTable has described. Limits are units/s."""
     total = table.get("ItemCount") or 0
+    # A sample that `is_done` has scanned the whole table, and ItemCount may be outdated. Neither case is scaled.
     items = total if not sample.is_done and total > sample.scanned > 0 else 0
     factor = items / sample.scanned if items else 1.0
     writes = sample.write_units * factor

@@ -80,7 +80,9 @@ class FunctionTransform:
             if result is None:
                 self._look_for_lost_change(given, item)
                 return None
-            if not isinstance(result, TrackedItem):  # compiled code may have rebuilt it, whose reads are not noted
+            # `given.reads` has the names that the function has read. A new mapping may come from compiled code, which
+            # bypasses that tracking, so every attribute then counts as read.
+            if not isinstance(result, TrackedItem):
                 given.reads.update(item)
             return ProposedItem(_stored(result), [name for name in given.reads if name and isinstance(name, str)])
 

@@ -2,6 +2,9 @@
 
 Reads and writes each have a token bucket. A request first *takes* its estimated units, which may wait. Afterwards it
 *settles* the difference from the actual units; a negative amount is a refund.
+
+A `GuardedChange` is one item's UpdateItem, conditional on the values that it was computed from, with its estimated
+write `units`. The `ChangePlanner` computes it from the item with the user's transform.
 """
 
 from __future__ import annotations
@@ -109,6 +112,8 @@ class PacedTable:
         try:
             return self._call("UpdateItem", change.request, self.writes, change.units, retried.append)
         except Exception as error:
+            # The write may have been applied despite these errors: a reply that is no DynamoDB error, as from a
+            # proxy, or Trizone's notice that it applied an earlier attempt but no longer has the reply.
             is_unclear = isinstance(error, EndpointError) and (
                 error.kind == NOT_AN_API_ERROR or error.reason is Reason.REPLY_TRIMMED
             )
@@ -117,7 +122,10 @@ class PacedTable:
             raise
 
     def _get_for_write(self, change: GuardedChange) -> Item | None:
-        """Read the item again, having taken the next write's units: a busy item would change during a later wait."""
+        """Take the units of the next write, and then read the item again.
+
+        Waiting for those units after the read would give a busy item the time to change once more.
+        """
         units = read_units(rough_size(change.old), consistent=True)
         self.reads.take(units)
         self.writes.take(change.units)

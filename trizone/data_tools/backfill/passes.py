@@ -27,7 +27,7 @@ Write: TypeAlias = Callable[[], ItemOutcome]
 Visit: TypeAlias = Callable[[Item], ItemOutcome | Write]
 """Finishes an item, or returns the rest of the work for a writer."""
 Pages: TypeAlias = Callable[[int, int, Item | None, int], Iterator[dict[str, Any]]]
-"""Yields a segment's items, as `PacedTable.pages` does."""
+"""Yields Scan responses, given the segment, the number of segments, the key to start after, and the page size."""
 
 
 class BackfillStoppedError(Exception):
@@ -130,10 +130,10 @@ class TablePass:
         segments = len(self._checkpoint.segments)
         for page in self._pages(segment, segments, cursor.after, items_max):
             pending: deque[tuple[Item, ItemOutcome | Future[ItemOutcome]]] = deque()
-            is_cut = False
+            has_ended_early = False
             for item in page["Items"]:
                 if self._stop.is_set() or self.has_enough:
-                    is_cut = True
+                    has_ended_early = True
                     break
                 pending.append((key_of(self._schema, item), submit(item)))
                 while pending:
@@ -144,7 +144,7 @@ class TablePass:
             while pending:
                 self._finish(segment, *pending.popleft())
             self._stop.sleep(0)  # raises if the backfill is stopped
-            if is_cut:
+            if has_ended_early:
                 return
             with self.lock:
                 cursor.after = page.get("LastEvaluatedKey") or None

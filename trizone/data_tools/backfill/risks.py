@@ -1,4 +1,7 @@
-"""Builds the warnings that a backfill may overwrite existing values, or concurrent writes in other regions. Pure."""
+"""Builds the warnings that a backfill may overwrite existing values, or concurrent writes in other regions. Pure.
+
+A backfill rewrites a table's items. A `GuardedChange` is its planned write of one, from the item `old` to `new`.
+"""
 
 from __future__ import annotations
 

@@ -3,6 +3,10 @@
 A run has three steps. A preview plans the changes of a sample, to warn of values that would be overwritten. The first
 pass writes the changes. The final pass counts the items that still need one. Both passes save a checkpoint, from which
 an interrupted run resumes. A dry run only plans a sample, and estimates the cost.
+
+The checkpoint counts items by *verdict*. The first pass gives "changed", "unchanged", "deleted", "failed", or "lacking"
+for an item without an attribute that a template needs. The final pass, during which `checkpoint.counting` is set, gives
+"checked", "remaining" if the change is still needed, or "late" for a failure after a first pass that had none.
 """
 
 from __future__ import annotations
@@ -180,7 +184,11 @@ class TableBackfill:
     def _sample(
         self, sample: BackfillCheckpoint, items: int | None, size_max: int, *, is_last_pass: bool
     ) -> tuple[int, list[tuple[Item, ItemOutcome]]]:
-        """Plan changes from the cursors of `sample` on. Return the bytes read, and the first changes and failures."""
+        """Plan changes from the cursors of `sample` on. Return the bytes read, and the first changes and failures.
+
+        `items` limits the sample: 0 means all items, and None a default number within `size_max` bytes.
+        `is_last_pass` is set in a dry run, where no other pass follows.
+        """
         items_max = SAMPLE_ITEMS if items is None else items or sys.maxsize
         size = 0
         examples: list[tuple[Item, ItemOutcome]] = []
@@ -266,7 +274,8 @@ class TableBackfill:
         )
         if checkpoint.is_done and not unchanged:
             raise CommandError(sentence)
-        if not unchanged or templates.if_missing:  # then an unchanged item does not show that the names are right
+        # An unchanged item proves the names right, except with --if-missing, which may skip it without reading them.
+        if not unchanged or templates.if_missing:
             self._warn(sentence if checkpoint.is_done else f"{sentence} --sample 0 reads all items.")
 
     def _both_passes(self, files: CheckpointFiles, undo: UndoFile | None, *, needs_consent: bool) -> None:
@@ -312,7 +321,7 @@ class TableBackfill:
             self._list_failures(files)
             is_unsafe = isinstance(error, UnsafeTransformError)
             if not checkpoint.counts or (is_unsafe and not checkpoint.count("changed")):
-                files.finish()
+                files.finish()  # there is nothing to resume, so delete the checkpoint
             else:
                 save()
                 resume = f"The same command resumes from {files.path}."

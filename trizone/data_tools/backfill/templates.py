@@ -69,11 +69,15 @@ class TemplateTransform:
             )
 
     def __call__(self, item: Item) -> ProposedItem:
-        """Return the item with the attributes set, as a `Transform` does."""
+        """Return the item with the attributes set, and the names of the inputs that its write must be conditional on.
+
+        Raises LackingInputError if the item is to be skipped, and UnconvertibleError if an input cannot be joined.
+        """
         kept = item if self.if_missing else {}
         templates = {name: each for name, each in self._templates.items() if name not in kept}
         inputs = {name for template in templates.values() for name in template.inputs}
         if not inputs <= item.keys():
+            # An input is missing. Only `if_missing` allows a partial change, and only if something is left to set.
             templates = {name: each for name, each in templates.items() if item.keys() >= set(each.inputs)}
             if not self.if_missing or not (templates or self._constants.keys() - item.keys()):
                 raise LackingInputError

@@ -77,7 +77,7 @@ class UndoCounts:
 class BackfillUndo:
     """One undo of a backfill. The constructor describes the table; then call `run`, once. Both raise CommandError.
 
-    `client` must wait with `stop.sleep`, as for a `TableBackfill`.
+    `client` must wait with `stop.sleep`, so that an error or Ctrl-C also ends the requests that are being retried.
     """
 
     def __init__(
@@ -150,6 +150,10 @@ class BackfillUndo:
             yield {"Items": page}
 
     def _visit(self, key: Item) -> ItemOutcome | Write:
+        """Return the function with which a writer thread restores the item, or an outcome if nothing is to be done.
+
+        An `ItemRestoration` is false if none of the item's recorded writes was applied.
+        """
         restoration = ItemRestoration(self._index.records_of(key), whole_item=self._options.whole_items)
         return partial(self._restore, key, restoration) if restoration else ItemOutcome("unchanged")
 
@@ -172,6 +176,7 @@ class BackfillUndo:
         return outcome._replace(change=None)  # a page of keys must not grow into a page of whole items
 
     def _count(self, key: Item, outcome: ItemOutcome, restoration: ItemRestoration) -> None:
+        """Count one item. Planning has set the restoration's `kept` and `left` attributes (see `UndoCounts`)."""
         counts = self._counts
         if outcome.verdict == "deleted":
             counts.deleted += 1

@@ -94,7 +94,11 @@ class UndoFile:
             raise CommandError(f"The undo file {self.path} was changed while it was in use.") from None
 
     def prepare(self, subject: BackfillSubject, size_min: int, *, is_function: bool) -> None:
-        """Make the file ready for `add`. It may hold earlier changes of this subject, and needs `size_min` bytes."""
+        """Make the file ready for `add`.
+
+        It may already hold changes of the same `subject`, the table and the transform. `size_min` is the size that the
+        checkpoint of a resumed run has recorded for it. A cut line is removed.
+        """
         has_records = sum(1 for _ in self.records()) > 0  # reads to the end, which sets `size`
         difference = self.header.subject.difference(subject) if self.header else ""
         if has_records and difference:
@@ -122,7 +126,7 @@ class UndoFile:
         self._append(encode_line(record_of(change)))
 
     def withdraw(self, change: GuardedChange) -> None:
-        """Record that the change was not applied: the same value in the item would be the application's."""
+        """Record that the change was not applied, so that an undo keeps an equal value from the application."""
         self._append(encode_line(UndoRecord(change.request["Key"], withdrawn=True)))
 
     def close(self) -> None:
@@ -160,7 +164,10 @@ class UndoFile:
 
     @contextmanager
     def _failing_for_good(self) -> Iterator[None]:
-        """Make a failure permanent: a line would follow a cut one, and a second sync could hide a lost write."""
+        """Remember the block's I/O error, and raise it again on every later use.
+
+        A further append would put a line after a cut one, and a second sync could succeed although data was lost.
+        """
         if self._failure:
             raise CommandError(self._failure)
         try:

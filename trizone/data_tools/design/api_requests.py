@@ -1,6 +1,9 @@
 """Builds the DynamoDB requests that run a design's access patterns on a cluster.
 
 Expressions refer to the user's names and values only through placeholders.
+
+A design describes an application's tables and requests. An `AccessPlan` says how to serve one of its reads: `target`
+is the index to read, or "" for the table, and `fetches` is set if that index lacks some of the wanted attributes.
 """
 
 from __future__ import annotations
@@ -61,9 +64,9 @@ def get_request(plan: AccessPlan, keys: list[Item]) -> tuple[str, dict[str, Any]
 def write_request(pattern: AccessPattern, table: Table, change: ItemWrite) -> tuple[str, dict[str, Any]]:
     """Return the operation and the request that turn the item `change.before` into `change.after`."""
     placeholders = Placeholders("#", ":")
-    item = change.subject.item
+    item = change.subject.item  # the old item, or for a put the new one
     members: dict[str, Any] = {"Item": item} if pattern.action == "put" else {"Key": key_of(table, item)}
-    if change.before and change.after:
+    if change.before and change.after:  # an update; a put has no `before`, and a delete no `after`
         new = change.after.item
         written = {
             name: value
@@ -71,7 +74,9 @@ def write_request(pattern: AccessPattern, table: Table, change: ItemWrite) -> tu
             if (item.get(name) != value or name in pattern.changes) and name not in table.keys.attributes
         }
         removed = [name for name in item if name not in new]
-        if not written and not removed:  # only an attribute that is not stored has changed
+        if not written and not removed:
+            # The changed attribute exists only in the design, as input for others. An UpdateExpression cannot be
+            # empty, so remove that attribute, which has no effect.
             removed = [next(iter(pattern.changes), pattern.append)]
         members["UpdateExpression"] = placeholders.update(written, removed)
     request = placeholders.request(TableName=table.name, **members)

@@ -62,7 +62,7 @@ def checked_usage(client: RouterClient, prediction: Prediction) -> DesignUsage:
     usage = prediction.usage
     patterns = prediction.sample.design.patterns
     pairs = list(zip(patterns, usage.patterns, strict=True))
-    reads_first = sorted(pairs, key=lambda pair: pair[0].action != "read")  # so that they wait for no index
+    reads_first = sorted(pairs, key=lambda pair: pair[0].action != "read")  # after a write, indexes would lag
     checked = {pattern.name: _checked(client, prediction, pattern, use) for pattern, use in reads_first}
     return DesignUsage(usage.tables, [checked[each.name] for each in patterns], usage.loads, usage.findings)
 
@@ -80,6 +80,7 @@ def _checked(client: RouterClient, prediction: Prediction, pattern: AccessPatter
         if error.status >= 500:
             raise
         return use.failed(f"The cluster refuses it: {error.message[:500].rstrip('.')}.", "")
+    # A run that agrees gives "", so `max` picks one of the messages.
     return use.failed(max(differences), _REPORT_IT) if any(differences) else use
 
 

@@ -41,7 +41,7 @@ class Draw(msgspec.Struct, frozen=True):
     size: int
     count: int
     written_s: float | None
-    """For a new item, the seconds after `NOW`."""
+    """For a new item, the seconds after `NOW` at which it is written. None for an item that is already stored."""
 
 
 class Field(msgspec.Struct, frozen=True):
@@ -128,10 +128,11 @@ class Numbered(msgspec.Struct, frozen=True):
 
     def draw(self, draw: Draw) -> tuple[AttributeValue, float]:
         """Return the value, and the share of all items that have it."""
-        if not self.distinct:
+        if not self.distinct:  # every item has its own number
             number = draw.number
             share = 1 / draw.count
-        elif not self.skew:  # a small sample takes the first values, so that related entities meet
+        elif not self.skew:
+            # A small sample takes the lowest numbers, so that its orders, say, refer to customers that it also has.
             number = int(draw.quantile * min(self.distinct, draw.size)) + 1
             share = 1 / self.distinct
         else:

@@ -1,6 +1,13 @@
 """Scales a read of a design's sample items up to what it would read and cost in production.
 
 Each sample item has a *weight*: the number of production items that it represents among those that a key selects.
+
+An *entity* is a kind of item. The *roots* of an attribute are the independent attributes that it is built from, and an
+item's `shares` give the fraction of its entity's items that have the same value in each.
+
+An `AccessPlan` describes one read. `wanted` has all comparisons that the application asks for, and `requests` has the
+key condition for each shard. The conditions fix the attributes in `fixed`, and limit those in `ranged` to a range.
+`target` is the index or table that is read. A `Reading` is the plan's result on the sample.
 """
 
 from __future__ import annotations
@@ -71,6 +78,7 @@ def _narrowing(sample: Sample, plan: AccessPlan, names: Iterable[str]) -> float:
     inside = [all_hold(ranges, each) for each in items if all_hold(fixed, each)] if ranges else []
     if not any(inside):
         return 1.0
+    # Divide the share expected in production by the share that the sample's selected items have within the ranges.
     share = RANGE_SHARE if ranges.pop(plan.pattern.range, None) else 1.0
     return share * fmean(all_hold(ranges, each) for each in items) / fmean(inside)
 
@@ -91,7 +99,8 @@ def _weight(sample: Sample, item: SampleItem, fixed: set[str]) -> float:
     entity = item.entity
     if not fixed or sample.weight(entity) <= 1:
         return sample.weight(entity)
-    if not fixed <= item.shares.keys():  # nothing says how many keys there are, so more items mean more keys
+    if not fixed <= item.shares.keys():
+        # No rule gives the number of distinct keys, so assume that production has more keys, not larger collections.
         return 1.0
     alike = sum(all(each.values.get(name) == item.values[name] for name in fixed) for each in sample.items[entity.name])
     return max(1.0, entity.count * prod(item.shares[name] for name in fixed) / alike)

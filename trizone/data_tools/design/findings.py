@@ -1,4 +1,8 @@
-"""Builds the warnings of a design report from predicted or observed usage, each with a remedy."""
+"""Builds the warnings of a design report from predicted or observed usage, each with a remedy.
+
+A *pattern* is one kind of request of the application. A `KeySpace` is a set of partitions: a table with its local
+indexes, or one global index; its `targets` are their names. Among the names of indexes, "" (`TABLE`) means the table.
+"""
 
 from __future__ import annotations
 
@@ -40,7 +44,7 @@ def rate_of(patterns: Sequence[PatternUse], use: TableUse, index: str, direction
 
 
 def hot_partition(load: PartitionLoad) -> DesignFinding:
-    """Return the warning for a load that `is_hot`."""
+    """Return the warning for a load that exceeds a partition's limit. `load.keys` has the busiest key first."""
     kind = load.direction.lower()
     limit = figure(load.limit)
     if load.keys and load.keys[0].units > load.limit:

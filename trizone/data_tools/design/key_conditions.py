@@ -28,7 +28,7 @@ class KeyConditions(NamedTuple):
     used: set[str]
     """The attributes whose comparisons need no filter."""
     order: set[str]
-    """The attributes by which a request's items are sorted."""
+    """The attributes by which a request's items are sorted. It is empty if the request fixes the whole key."""
 
 
 class _Piece(NamedTuple):
@@ -49,20 +49,20 @@ def key_conditions(entities: tuple[Entity, ...], keys: KeySchema, wanted: Compar
     first = found[0]
     if first is None or None in found:
         return None
-    all_ = [each for each in found if each is not None]
-    if all(each.requests == first.requests for each in all_):
-        return first._replace(order=set.intersection(*(each.order for each in all_)))
-    if all(not each.order for each in all_):  # each entity has whole keys of its own
-        requests = [request for each in all_ for request in each.requests]
+    per_entity = [each for each in found if each is not None]
+    if all(each.requests == first.requests for each in per_entity):
+        return first._replace(order=set.intersection(*(each.order for each in per_entity)))
+    if all(not each.order for each in per_entity):  # each entity has whole keys of its own
+        requests = [request for each in per_entity for request in each.requests]
         distinct = [each for place, each in enumerate(requests) if each not in requests[:place]]
-        return KeyConditions(distinct, set.intersection(*(each.used for each in all_)), set())
+        return KeyConditions(distinct, set.intersection(*(each.used for each in per_entity)), set())
 
     # The entities' sort keys differ, so query their common partition for the prefix that they share.
-    partitions = [[{name: request[name] for name in keys.hash} for request in each.requests] for each in all_]
+    partitions = [[{name: request[name] for name in keys.hash} for request in each.requests] for each in per_entity]
     if any(each != partitions[0] for each in partitions):
         return None
     sort = keys.range[0]
-    prefix = _common_prefix([_prefix(each.requests[0].get(sort)) for each in all_])
+    prefix = _common_prefix([_prefix(each.requests[0].get(sort)) for each in per_entity])
     shared = {sort: Comparison("begins_with", ({"S": prefix},))} if prefix else {}
     used = set(keys.hash).union(*(entity.roots(*keys.hash) for entity in entities))
     return KeyConditions([each | shared for each in partitions[0]], first.used & used, {sort})
@@ -92,6 +92,7 @@ class _Resolver:
         """Return a condition for each shard, or None if the partition key is unknown or has too many shards."""
         unknown = {piece.field.name for name in keys.hash for piece in self._pieces(name) if piece.value is None}
         shards = {name: self._shards(name) for name in sorted(unknown)}
+        # An unknown shard number is handled by querying every shard. Any other unknown piece makes the product 0.
         if not 0 < prod(shards.values()) <= SHARDS_MAX:
             return None
         found = []
@@ -140,6 +141,7 @@ class _Resolver:
     def _pieces(self, name: str, width: int = 0, *, is_text: bool = False) -> list[_Piece]:
         """Split an attribute into pieces by expanding its templates, and fill in the known values."""
         value = self._known.get(name)
+        # Use the attribute's rule only if the pattern does not compare it, and no item listed in the file overrides it.
         if name not in self._wanted and value is None and not any(name in item for item in self._entity.items):
             match distribution := self._entity.distribution(name):
                 case Choices(values=(constant,)):

@@ -2,6 +2,10 @@
 
 An item collection is all items with one partition key. It grows without bound if patterns put more items than they
 delete, the items do not expire, and new items keep getting the same partition keys.
+
+The `Sample` has example items for each *entity* (kind of item), each of which stands for `weight` items in production.
+An entity `is_generated` if rules produce its keys, rather than a list of items. A `KeySpace` is a table with its local
+indexes, or one global index; its `targets` are their names, and an item has `entries` for the targets that hold it.
 """
 
 from __future__ import annotations

@@ -68,7 +68,7 @@ def run_load(prediction: Prediction, report: DesignReport, seconds: int) -> Desi
     pairs = zip(prediction.sample.design.patterns, report.patterns, strict=True)
     streams = [_stream(prediction, pattern, use) for pattern, use in pairs if use.per_second and not use.failure]
     requests = sum(each.per_second * each.use.requests for each in streams)
-    needs: dict[tuple[str, str], float] = defaultdict(float)  # in partitions
+    needs: dict[tuple[str, str], float] = defaultdict(float)  # by table and index: how many partitions the load fills
     units = 0.0
     limits = ThrottlingPolicy()
     for stream in streams:
@@ -110,6 +110,7 @@ def _stream(prediction: Prediction, pattern: AccessPattern, use: PatternUse) -> 
     reads = prediction.reads[pattern.name]
     plans = [read.plan for read in reads]
     if pattern.given:
+        # The caller supplies these attributes. Take their values from many sample items, to spread the load over keys.
         among = candidates(sample, pattern)
         plans = [plan_on(sample, pattern, use.index, bound(pattern, each, among)) for each in among[:READS_PLANNED]]
     in_sample = prediction.sample_units[pattern.name]
@@ -174,6 +175,7 @@ def _send(client: RouterClient, streams: list[_Stream], divisor: int, seconds: i
     """Send each stream's runs at even intervals. Return the outcomes, or None if the sending falls behind."""
 
     def schedule(number: int) -> Iterator[tuple[float, int, _Run]]:
+        """Return each run of a stream as (its due time in seconds, the stream's number, the run)."""
         stream = streams[number]
         runs = round(seconds * stream.per_second / divisor)
         return (((run + 0.5) * seconds / runs, number, next(stream.runs)) for run in range(runs))

@@ -140,6 +140,7 @@ class Entity(msgspec.Struct, frozen=True):
         """Return whether no two items agree in all of these attributes."""
         if self.identity and self.roots(*self.identity) <= self.roots(*names):
             return True
+        # Without a number of `distinct` values, `Numbered` gives each item its own.
         return any(isinstance(each, Numbered) and not each.distinct for each in self._root_distributions(names))
 
     def is_timed(self, *names: str) -> bool:
@@ -168,7 +169,9 @@ class AccessPattern(msgspec.Struct, frozen=True):
     entities: tuple[Entity, ...]
     per_second: float = 1.0
     given: tuple[str, ...] = ()
+    """The attributes whose values the caller supplies."""
     range: str = ""
+    """The attribute for which the caller supplies a range."""
     where: Comparisons = {}
     order_by: str = ""
     descending: bool = False
@@ -177,8 +180,11 @@ class AccessPattern(msgspec.Struct, frozen=True):
     consistent: bool = False
     transaction: bool = False
     index: str | None = None
+    """The index that must serve the read: "" for the table itself, and None for whichever is best."""
     scan: bool = False
+    """Whether a Scan is acceptable."""
     expect: int | None = None
+    """How many sample items the read must return."""
     changes: dict[str, AttributeValue | None] = {}
     """The values that an update sets. None stands for any value but the current one."""
     append: str = ""

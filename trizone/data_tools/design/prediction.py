@@ -109,6 +109,8 @@ class Prediction:
     def _read(self, pattern: AccessPattern) -> PatternUse:
         """Predict a read pattern on the index that it names, or else on the best target that can serve it."""
         among = candidates(self.sample, pattern)
+        # `among` has the sample items that the pattern may ask for. It may be empty only if the pattern expects no
+        # items, and needs none from which to take a caller's values.
         if not among and (pattern.expect != 0 or pattern.given or pattern.range):
             return PatternUse(pattern.name, pattern.table, "", pattern.per_second).failed(*remedies.NO_ITEMS)
         groups = _caller_groups(pattern, among)
@@ -177,6 +179,7 @@ class Prediction:
         entity = item.entity
         if not index:  # a local index shares the table's partitions
             target = TABLE
+        # A unique key of a sample item that represents many items is really many keys, and so is never reported as hot.
         stands_for_many = pattern.action == "put" or (self.sample.weight(entity) > 1 and not pattern.where)
         is_spread = stands_for_many and entity.is_unique(*names)
         self._loads[table.name, target, direction].add(
@@ -213,7 +216,7 @@ def _condition_text(plan: AccessPlan) -> str:
     def text(comparisons: Comparisons) -> str:
         return " and ".join(
             f"{name} {each.operator} {' and '.join(map(plain_text, each.values))}" for name, each in comparisons.items()
-        ).replace("\U0010ffff", "~")
+        ).replace("\U0010ffff", "~")  # the highest character, which ends the upper bound of a range
 
     parts = [text(plan.requests[0])]
     if plan.filter and plan.operation in ("Query", "Scan"):

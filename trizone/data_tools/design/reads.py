@@ -2,6 +2,9 @@
 
 A *run* is one execution of a pattern, by a caller who knows the values of its `given` attributes. `bound` turns these
 into the comparisons that are *wanted*, `plan_on` splits those into key conditions and a filter, and `follow` reads.
+
+A `SampleItem` belongs to an *entity*, a kind of item. Its `item` is what the table stores, its `values` also include
+attributes that exist only as input for keys, and its `entries` are its rows in the table and in each index.
 """
 
 from __future__ import annotations
@@ -137,16 +140,18 @@ def plan_on(sample: Sample, pattern: AccessPattern, target: str, wanted: Compari
     index = indexes_of(table).get(target)
     keys = (index or table).keys
     conditions = key_conditions(pattern.entities, keys, wanted)
+    # `used` has the attributes that the key conditions cover, and `order` those by which the results are sorted.
     requests, used, order = conditions or ([{}], set(), set())
     # A sparse index needs no filter for a comparison that all its items meet.
     used = used | {
         name for name in wanted if all(each.implies(keys.attributes, name, wanted[name]) for each in pattern.entities)
     }
+    # The other comparisons can go into a filter only if every entity stores their attribute.
     stored = [{name for each in sample.items[entity.name] for name in each.item} for entity in pattern.entities]
     rest = {name: each for name, each in wanted.items() if name not in used and all(name in names for names in stored)}
-    projected = projected_names(table, index) if index else None
-    is_whole = equalities(requests[0]).keys() >= set(table.keys.attributes)
-    is_sorted = not pattern.order_by or pattern.order_by in order or is_whole
+    projected = projected_names(table, index) if index else None  # None means all attributes
+    has_whole_key = equalities(requests[0]).keys() >= set(table.keys.attributes)
+    is_sorted = not pattern.order_by or pattern.order_by in order or has_whole_key
 
     all_stored = {name for names in stored for name in names}
     needed = set(pattern.attributes or all_stored)
@@ -155,10 +160,10 @@ def plan_on(sample: Sample, pattern: AccessPattern, target: str, wanted: Compari
         needed.add(pattern.order_by)
     fetches = projected is not None and not projected.issuperset(needed & all_stored)
 
-    hidden = set(keys.attributes if conditions else ())  # a Query's filter cannot name its keys
+    unfilterable = set(keys.attributes if conditions else ())  # a Query's filter cannot name its keys
     if projected is not None:
-        hidden |= rest.keys() - projected
-    filter_ = {name: each for name, each in rest.items() if name not in hidden}
+        unfilterable |= rest.keys() - projected
+    filter_ = {name: each for name, each in rest.items() if name not in unfilterable}
     fixed = used & equalities(wanted).keys()
     ranged = order & (wanted.keys() - fixed)
     return AccessPlan(pattern, table, index, wanted, requests, fixed, ranged, filter_, is_sorted, fetches)

@@ -2,6 +2,10 @@
 
 `prediction` runs each pattern on sample items, and asks these functions to judge it. Throughout, `among` holds all
 sample items that the pattern may ask for.
+
+An `AccessPlan` says how a read is served. Its `target` is the index or table, and an item's `entries` has the targets
+that hold it. `wanted` has the comparisons that the application asks for. A pattern's `given` attributes identify its
+caller, such as a customer, and a plan `ignores_caller` if its key conditions use none of them.
 """
 
 from __future__ import annotations
@@ -90,7 +94,7 @@ def judged(
                 if other.operation == "Query" and other.is_global and has_all_items:  # only consistency rules it out
                     return use.failed(*_strong_read_of(other))
         use = use.having(remedy=_index_for(sample, plan))
-        if plan.wanted and not pattern.scan:
+        if plan.wanted and not pattern.scan:  # with `scan`, the design accepts this
             how = "needs a Scan" if plan.operation == "Scan" else "reads the items of all callers"
             return use.having(failure=f"No key serves it, so it {how}.")
     for each in reads:

@@ -105,7 +105,11 @@ def _shares(patterns: list[PatternUse], use: TableUse, prices: Prices, utilizati
 
 
 def _costly_indexes(use: TableUse, shares: list[CostShare]) -> Iterator[DesignFinding]:
-    """Yield warnings of costly indexes. One that serves reads and takes no writes is worth its cost."""
+    """Yield warnings of costly indexes.
+
+    `shares` has the table's own cost first. An index is judged only if it takes writes, or stores items that no
+    pattern reads.
+    """
     own = _dollars(shares[0])
     for index, share in zip(indexes_of(use.table).values(), shares[1:], strict=True):
         if own and (share.write_units or (share.size and not share.query_share)):

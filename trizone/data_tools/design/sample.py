@@ -188,6 +188,7 @@ class Sample:
                 )
                 drawn[name], shares[name] = distribution.draw(draw)
         given = entity.items[place % len(entity.items)] if entity.items else {}
+        # The given items come first, with drawn values in their gaps. Later items copy only what has no rule.
         if written_s is None and place < len(entity.items):
             return self._completed(entity, drawn | given, shares, place + 1)
         copied = {name: value for name, value in given.items() if name not in entity.attributes}

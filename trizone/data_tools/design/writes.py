@@ -1,4 +1,8 @@
-"""Predicts how a design's write pattern changes the sample items, and how many capacity units that takes."""
+"""Predicts how a design's write pattern changes the sample items, and how many capacity units that takes.
+
+A pattern is one kind of put, update or delete that the application makes. An update's `changes` has the new values by
+attribute, with None for "any other value". A sample item's `entries` are its rows in the table and in each index.
+"""
 
 from __future__ import annotations
 
@@ -41,7 +45,7 @@ def operation_of(pattern: AccessPattern) -> str:
 def changes_of(sample: Sample, pattern: AccessPattern, first: int = 1, written_s: float = 0.0) -> list[ItemWrite]:
     """Return the writes that the pattern may make, all equally likely. Raises DesignError.
 
-    The items of a put are numbered from `first`, and written at `written_s`, as in `Sample.new_items`.
+    The items of a put are numbered from `first`, and written `written_s` seconds after the design's fixed time.
     """
     if pattern.action == "put":
         return [ItemWrite(None, each) for each in sample.new_items(pattern.entities[0], first, written_s)]

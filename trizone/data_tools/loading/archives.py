@@ -129,6 +129,7 @@ def _tar_members(file: io.BufferedReader, warn: Callable[[str], None]) -> Iterat
             yield member.name, member.size, iter(partial(content.read, _PIECE_BYTES), b"") if content else None
             stream.seek(tar.offset)
             stream.allowance = HEADER_BYTES_MAX
+            # `tarfile` would otherwise keep every header in memory.
             tar.members.clear()  # type: ignore[attr-defined]
     stream.check_end()
 
@@ -140,7 +141,7 @@ def _decompressed(file: io.BufferedReader) -> io.BufferedIOBase:
         return bz2.BZ2File(file)
     if start.startswith(b"\xfd7zXZ\0"):
         return io.BufferedReader(_XzStreams(file))
-    if start.startswith(b"]\0\0\x80"):
+    if start.startswith(b"]\0\0\x80"):  # the older .lzma format
         return lzma.LZMAFile(file)
     return io.BufferedReader(Decompressor(file, compression_of(start)))
 

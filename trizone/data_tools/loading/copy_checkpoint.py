@@ -45,7 +45,7 @@ class ItemCounts(msgspec.Struct, omit_defaults=True):
 class TableProgress(msgspec.Struct, omit_defaults=True):
     """The progress of one table's copy.
 
-    The ids are from `schema.identity_of`; `destination_id` is empty while the table is being created.
+    The ids tell apart tables of the same name; `destination_id` is empty while the table is being created.
 
     In the stage "items", all items up to the key `after` are finished and counted. If a copy has `created` the table,
     the stage "schema" then adds what CreateTable left out. `lacking` names what the destination refused of that.
@@ -108,6 +108,7 @@ class SavedCopy:
         if restart:
             for name, each in saved.tables.items():
                 if each.created and each.stage != "done":
+                    # An empty `source_id` marks restarted progress, which fits any source.
                     self.tables[name] = TableProgress("", each.destination_id, created=True)
         elif saved.subject != self._checkpoint.subject:
             raise self._file.unusable("is for a copy of other tables")

@@ -29,7 +29,11 @@ UNFINISHED_TAG: Final = "trizone:unfinished-copy"
 
 
 def unfinished_tag(source_id: str) -> dict[str, str]:
-    """Return the tag for a copy of this source. Only the id's first word counts: the TableId, if there is one."""
+    """Return the tag for a copy of this source.
+
+    A table's id or *identity* is "TableId CreationDateTime", which tells it from others of the same name. Only its
+    first word counts here, because some servers report a changing time. Others give no TableId.
+    """
     words = source_id.split()
     first_word = words[0] if words else ""
     return {"Key": UNFINISHED_TAG, "Value": str(zlib.crc32(first_word.encode()))}
@@ -97,8 +101,8 @@ class CopyDestination:
 
     def create(self, source_id: str) -> None:
         """Create the table without what `complete` adds. A user without UpdateTable gets indexes and ceilings now."""
-        is_split = self._bare == self.schema or self._may_update()
-        request = (self._bare if is_split else self.schema).without_unused_types().request
+        starts_bare = self._bare == self.schema or self._may_update()
+        request = (self._bare if starts_bare else self.schema).without_unused_types().request
         if self._may_be_tagged:
             tags = [each for each in request.get("Tags", ()) if each["Key"] != UNFINISHED_TAG]
             # The user may lack the permission for tags, and the table may have no room for another.

@@ -60,7 +60,7 @@ class ItemCopy:
                     sent, counts = self._send(page["Items"], pool)
                     try:
                         following = next(pages, None)
-                    except CommandError:
+                    except CommandError:  # the source has failed, but the page that was sent can still be checkpointed
                         self._finish(page, sent, counts, on_page)
                         raise
                     self._finish(page, sent, counts, on_page)
@@ -92,7 +92,7 @@ class ItemCopy:
             try:
                 validate_index_keys(self._final_table, item)
             except ApiError:
-                counts.unindexed += 1
+                counts.unindexed += 1  # it is copied, but an index that is added later will leave it out
         counts.copied += len(puts)
         if self._keeps_items:
             return [pool.submit(self._put_unless_present, put) for put in puts], counts
@@ -134,7 +134,7 @@ class ItemCopy:
         self._progress.after = page.get("LastEvaluatedKey") or None
         if self._progress.after is None:
             self._destination.check_identity(self._progress.destination_id)
-            self._progress.stage = "schema"
+            self._progress.stage = "schema"  # all items are copied; indexes and the time to live come next
         on_page()
 
     def _report_refused(self, item: Any, error: ApiError) -> None:

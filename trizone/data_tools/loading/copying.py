@@ -142,7 +142,8 @@ class _Copy:
             raise CommandError(f"The schema of {original} at {self._source.endpoint} is not valid: {error}.") from None
         if schema.defect:
             raise CommandError(f"The schema of {original} at {self._source.endpoint} is not valid: {schema.defect}.")
-        # A server has many addresses, so this compares the tables' identities.
+        # Refuse to copy a server onto itself. It may have many addresses, so see whether the destination has this very
+        # table.
         own = CopyDestination(self._client, own_name, schema).describe()
         if own and all(own.get(each) == table.get(each) for each in ("TableId", "TableArn", "CreationDateTime")):
             raise CommandError("--from names the cluster that the copy would write to; name another with --endpoint.")
@@ -195,7 +196,7 @@ class _Copy:
         name = plan.destination.name
         schema = plan.destination.schema
         progress = self._saved_progress(plan)
-        is_resumed = bool(progress and progress.source_id)
+        is_resumed = bool(progress and progress.source_id)  # --restart clears the `source_id`
         try:
             existing = existing_schema(self._client, name, schema, append=self._options.append or is_resumed)
         except HasItemsError:
@@ -289,7 +290,7 @@ class _Copy:
                 progress.lacking = destination.complete(progress.destination_id, self._on_progress)
                 if not progress.lacking:
                     destination.remove_tag(plan.source_id, self._on_progress)
-            progress.stage = "done"  # the next table saves it
+            progress.stage = "done"  # saved with the next table's progress; after the last, the file is deleted
         return progress
 
     def _begin(self, plan: _TablePlan, *, exists: bool) -> TableProgress:
@@ -298,7 +299,7 @@ class _Copy:
         created = not exists or plan.destination.is_unfinished_copy(plan.source_id)
         progress = self._saved.tables[name] = TableProgress(plan.source_id, "", created)
         if not exists:
-            self._saved.save()
+            self._saved.save()  # first, so that a run after a kill knows the new table as its own
             try:
                 plan.destination.create(plan.source_id)
             except ApiError as error:

@@ -83,7 +83,11 @@ def export_table(
 
 
 def _discard(own: Path) -> None:
-    """Delete a failed export. Its data goes first, so that what a second interruption leaves is still unfinished."""
+    """Delete a failed export.
+
+    The data and the schema go before the file that marks the export as unfinished. If this is interrupted too, what
+    remains thus cannot be taken for a complete table.
+    """
     shutil.rmtree(own / "data", ignore_errors=True)
     with suppress(OSError):
         (own / SCHEMA_FILE).unlink()
@@ -100,6 +104,7 @@ async def _scan(
         page = msgspec.json.decode(await asyncio.to_thread(client.send, "Scan", request), type=_ScanPage)
         items += len(page.items)
         on_progress(ProgressEvent("status", f"{items:,} items", items / max(1, expected)))
+        # Only the items matter here, since this export is neither resumed nor billed.
         yield RecordPage(list(map(bytes, page.items)), 0, b"", 0.0)
         if not page.last_evaluated_key:
             return

@@ -3,6 +3,10 @@
 `sources` chooses the files, and `survey` reads their first rows to decide which tables they fill. This module then
 creates the missing tables and writes all rows. A row's *route* is its table's name in the files, which --name may map
 to another table. A file's *home* is the route of those rows that name no table.
+
+`source.counts` has the manifest's row count for each file, so it is non-empty exactly for a DynamoDB export.
+`Findings` collects what a parser notices beside the rows: warnings, table definitions and a next-page token. A row has
+a `request` if it must be sent by itself, as an update or a conditional write must.
 """
 
 from __future__ import annotations
@@ -198,6 +202,7 @@ class _Import:
                     if cause:
                         findings.note("content", 0, f"The file looks like {cause}")
                 route = row.table or home
+                # Skip the tables that --name leaves out, but report a broken JSON row, whose table is unknown.
                 may_be_any_table = row.error and not row.table and kind == "DYNAMODB_JSON"
                 is_left_out = route in self._routes and self._routes[route] is None
                 if is_left_out and not may_be_any_table:

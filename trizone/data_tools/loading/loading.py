@@ -33,7 +33,7 @@ class HasItemsError(CommandError):
 
 
 class BatchedWrite(NamedTuple):
-    """A put, or the delete of its key."""
+    """A put, or the delete of its key. `put.key` is the encoded key, and `put.item` the JSON of the item or key."""
 
     table: str
     put: BulkWrite
@@ -128,6 +128,7 @@ def _rounds(writes: Iterable[BatchedWrite | SingleWrite]) -> Iterator[list[dict[
     for each in writes:
         if isinstance(each, BatchedWrite):
             request = b'{"DeleteRequest":{"Key":%b}}' if each.deleted else b'{"PutRequest":{"Item":%b}}'
+            # A later write to the same key replaces the earlier one, which keeps a round's keys distinct.
             pending[each.table, each.put.key] = orjson.Fragment(request % each.put.item)
             length += len(each.put.item)
         if isinstance(each, SingleWrite) or length >= ROUND_BYTES or len(pending) >= ROUND_WRITES:

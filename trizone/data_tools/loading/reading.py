@@ -22,7 +22,11 @@ def file_rows(
     keys: tuple[str, ...],
     types: Mapping[str, ScalarType],
 ) -> Iterator[FileRow]:
-    """Read a file's rows, without the empty ones. `types` are those of the table's key attributes."""
+    """Read a file's rows, without the empty ones.
+
+    `keys` and `types` describe the table's key attributes, as far as they are known. The parser adds its warnings, and
+    any table definitions in the file, to `findings`.
+    """
     how = ReadOptions(
         format=kind,
         compression=compression_of(file.peek(4)),

@@ -3,6 +3,9 @@
 A seed is a folder whose files and subfolders, its *parts*, are each imported as by `trizone table import`. Or it is the
 list of files that a project's template names. `seed_cluster` records the tables that it changes, so that the next start
 can undo an unfinished seed.
+
+That record is `BEGUN_FILE` in the data directory. A start without a seed turns it into `SERVED_FILE`: clients may have
+written to the tables since, so they can no longer be deleted safely. `DONE_FILE` marks a complete seed.
 """
 
 from __future__ import annotations

@@ -164,7 +164,7 @@ def _single_file_format(path: Path, forced: Format | None) -> Format:
         return kind
     if damage := damage_in(path):
         raise CommandError(f"{path}: {damage}.")
-    if cause := content_of(path).cause:
+    if cause := content_of(path).cause:  # describes a recognised format that cannot be imported
         raise CommandError(f"{path} is {cause}.")
     raise CommandError(f"The format of {path} is unknown; save it as CSV, JSON, Ion or .xlsx, or add --format.")
 
@@ -247,6 +247,7 @@ def _exports(
     root: Path, summaries: dict[Path, _Summary], name: str | None, schema: Path | None, reporter: ImportReporter
 ) -> Source:
     """Choose the newest full export, and the incremental ones after it."""
+    # --name selects among the exported tables. If it matches none, it only names the destination.
     summaries = {folder: each for folder, each in summaries.items() if each.name == name} or summaries
     tables = {each.table_arn: f"{folder} ({each.name})" for folder, each in summaries.items()}
     if len(tables) > 1:
@@ -284,6 +285,7 @@ def _add_unlisted(source: Source, data: Path, listed: set[Path]) -> None:
     """
     exported = source.files
     source.files = []
+    # A copy or leftover has a generated name, or contains the beginning of an exported file's name.
     starts = {file.name[:NAME_LETTERS] for file, _ in exported}
     for file in sorted(set(_files_in(data)) - listed - {file for file, _ in exported}):
         if _EXPORTED_NAME.search(file.name) or any(start in file.name for start in starts):

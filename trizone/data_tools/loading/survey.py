@@ -42,7 +42,7 @@ class TableInFiles:
     types: dict[str, str] = field(default_factory=dict)
     rows: int = 0
     words: set[str] = field(default_factory=set)
-    """The keys that are known to be no numbers, or whose type the files give."""
+    """The keys whose type is certain. Any other has only numeric CSV cells, so the user is told how to get type N."""
 
     def sample(self, row: FileRow, keys: tuple[str, ...], kind: Format) -> None:
         """Count a row, and learn from it if it is among the first."""
@@ -109,6 +109,7 @@ class FileSurvey:
     def _read_files(self) -> None:
         """Fill `tables` and `homes`. An export has only one table, so its first files are enough."""
         source = self._source
+        # Only a DynamoDB export has `counts`, the row counts from its manifest.
         files = source.files[:SAMPLE_ROWS] if source.counts else source.files
         unnamed = {path: self._read(path, kind) for path, kind in files}
         for path, found in unnamed.items():
@@ -118,7 +119,9 @@ class FileSurvey:
         self._warn_of_strays([path for path, found in unnamed.items() if found and found.types])
         if "" in self.tables and not self.tables[""].types and len(self.tables) > 1:
             del self.tables[""]  # only empty or broken files, which are reported with their rows
-        if self._has_writes and not source.counts:  # files of items have always been read in the order of text
+        # Files of write requests are applied in numeric order, batch2 before batch10. Files of plain items keep the
+        # alphabetical order that they have always had.
+        if self._has_writes and not source.counts:
             source.files.sort(key=lambda each: natural_order(each[0]))
 
     def targets(self) -> dict[str, TableToFill | None]:
@@ -126,6 +129,8 @@ class FileSurvey:
         tables = dict(self.tables)
         chosen = self._options.name
         unnamed = tables.pop("", TableInFiles())
+        # Rows without a home go to the default table. With --name, they join the only named table instead if they
+        # come from its files.
         home = min(tables, default=self._default)
         joins_only_table = chosen and len(tables) == 1 and unnamed.files <= tables[home].files
         if unnamed.rows and not joins_only_table:
@@ -140,6 +145,7 @@ class FileSurvey:
         if chosen and chosen not in tables:
             names = ", ".join(tables)[:500]
             raise CommandError(f"The files have the tables {names}; give --name one of them, or omit it.")
+        # Of several tables, only one gets the schema file.
         schema_owner = chosen if chosen and self._given_name not in tables else self._default
         targets: dict[str, TableToFill | None] = {}
         for name, found in tables.items():

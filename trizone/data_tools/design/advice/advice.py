@@ -1,7 +1,8 @@
 """Turns observed requests into a report on costs and hot keys, like that of `trizone design check`.
 
 Requests with the same table, operation, index and condition form a *pattern*. Tables that differ only in generated
-names form a *group*, which is reported as one table.
+names form a *group*, which is reported as one table. A *target* is an index's name, or `TABLE` ("") for the table. A
+*key space* is a set of partitions: a table with its local indexes, or one global index.
 """
 
 from __future__ import annotations
@@ -100,7 +101,8 @@ class Advice:
     def _table(self, group: TableGroup, stored: Mapping[str, TableUse]) -> TableUse:
         """Return the group's stored size if it is known, or else the size that the requests have added."""
         added = TableUse(group.table, {TABLE: max(0, group.created - group.removed)}, {TABLE: max(0, group.grown)})
-        use = stored.get(group.name, added)  # perhaps of a later table with that name and other keys
+        # The stored size may belong to a later table that has the same name, but other keys and so another group.
+        use = stored.get(group.name, added)
         if use.table is not group.table:
             use = added
         return replace(use, table=replace(group.table, name=self._tables[group]))
@@ -162,6 +164,7 @@ class Advice:
             if not space.has_collections:
                 continue
             own = (shape for shape in self._patterns if shape.group is group and shape.target in space.targets)
+            # Find the patterns that read whole collections, and the partition keys that gain the most bytes.
             readers = [self._patterns[shape] for shape in own if self._observation.patterns[shape].is_whole]
             busy = group.additions[space.name].seen(COLLECTION_ITEMS_MIN)
             sizes = ((key_text(list(each.key), each.key), each.amount * self._factor * DAY_S) for each in busy)

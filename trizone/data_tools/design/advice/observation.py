@@ -96,7 +96,7 @@ class Observation:
         if shape not in self.patterns and len(self.patterns) >= PATTERNS_MAX:
             return False
         tally = self.patterns.setdefault(shape, PatternTally(access.equalities))
-        if not access.continues:
+        if not access.continues:  # a later page belongs to the same run
             tally.runs += 1
         tally.requests += 1
         tally.read += access.read
@@ -110,6 +110,7 @@ class Observation:
         targets = {TABLE, *indexes_of(group.table)}
         for target in access.units.keys() & targets:
             tally.units[target] += access.units[target]
+        # `created` and `removed` count items, while `grown` and a key's `added` count bytes.
         group.created += access.created
         group.removed += access.removed
         group.grown += access.grown

@@ -85,6 +85,7 @@ class TableGroups:
         stem = _stem(table.name) if is_new else table.name
         keys = table.keys, tuple(table.attribute_types[name] for name in table.keys.attributes)
         schema = keys, frozenset((each.name, each.keys) for each in table.local_indexes + table.global_indexes)
+        # Generated names must also agree in their indexes, while a fixed name only needs the same primary key.
         place = (schema if "*" in stem else keys, stem)
         if is_new and place not in self._groups:
             alike = [each for each in self._groups.values() if _is_like(each.table, table)]

@@ -66,7 +66,11 @@ class RecentPuts:
         self._ids: OrderedDict[tuple[int, bytes], dict[str, int]] = OrderedDict()
 
     def overwritten(self, access: TableAccess) -> Counter[str]:
-        """Record an access. Return how many of its puts replaced an item with another id, by the id's name."""
+        """Record an access. Return how many of its puts replaced an item with another id, by the id's name.
+
+        For each key of the access, `row` identifies the item, and is empty if no single item is meant. For a put, `ids`
+        has hashes of the item's id attributes by name, and `replaced` says that it overwrote an item unconditionally.
+        """
         found: Counter[str] = Counter()
         for key in access.keys:
             if not key.row:

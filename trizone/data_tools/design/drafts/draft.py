@@ -71,6 +71,7 @@ class Draft:
         self._document: dict[str, _Section] = {"tables": {}, "entities": {}, "patterns": {}}
         self._comments: dict[KeyPath, str] = {(): _HEAD}
         self._table_names = {each.table.name for each in sources}
+        # The bytes of listed items that each table may have.
         self._room = ITEM_BYTES_MAX // max(1, sum(bool(each.items) for each in sources))
         self.notes: list[str] = []
         for place, source in enumerate(sources):
@@ -185,8 +186,8 @@ def _failures(design: dict[str, _Section]) -> list[str]:
 
 def _design(table: Table, entities: dict[str, _Section], samples: Mapping[str, Any] = {}) -> dict[str, _Section]:
     """Return the design of one table. `samples` are the items that the entities' attributes were inferred from."""
-    shapes = {}
-    known = {}
+    shapes = {}  # by entity: the attribute names of each item
+    known = {}  # by entity: all its attribute names
     for name, entity in entities.items():
         generated = set(entity.get("attributes") or ())
         given = [generated | set(each) for each in entity.get("items", ())]
@@ -198,7 +199,7 @@ def _design(table: Table, entities: dict[str, _Section], samples: Mapping[str, A
             "entities": {name: {"table": table.name, **each} for name, each in entities.items()},
             "patterns": dict(_patterns(table, shapes, known)),
         },
-        depth=5,
+        depth=5,  # down to the deepest options, such as tables.NAME.indexes.NAME.sort_key
     )
 
 
@@ -258,7 +259,7 @@ def _patterns(
             continue
         keyed = [each for name in held for each in shapes[name] if each.issuperset(index.keys.hash)]
         optional = [name for name in index.keys.range if not all(name in each for each in keyed)]
-        projected = projected_names(table, index)
+        projected = projected_names(table, index)  # None if the index has all attributes
         pattern = {
             "read": _one_or_list(held),
             "index": index.name,

@@ -57,8 +57,8 @@ class Inference:
         keys = [name for name in table.attribute_types if name in counts]
         others = [name for name, times in counts.most_common(ATTRIBUTES_MAX) if 2 * times >= len(items)]
         self._columns = {name: [item.get(name) for item in items] for name in (*table.keys.attributes, *keys, *others)}
-        self._roots: dict[str, list[str]] = {}
-        self._flags: dict[tuple[bool, ...], str] = {}
+        self._roots: dict[str, list[str]] = {}  # by key that has a template
+        self._flags: dict[tuple[bool, ...], str] = {}  # the flags of `_make_sparse`, by which items have their key
         self.attributes: dict[str, Any] = dict.fromkeys(self._columns)
         templates = {name: self._template(name) for name in list(self._columns) if name in keys}
         for name, column in self._columns.items():
@@ -135,6 +135,7 @@ class Inference:
             return constant(values[0])
         number = self._distinct(name, counts)
         commonest = max(counts.values())
+        # A Scan returns the items of a partition key together, so a few repeats in a partial sample show no skew.
         is_sampled_together = self._count > self._size and name in self._roots_of(self._table.keys.hash)
         is_chance = is_sampled_together and commonest <= CHANCE_ITEMS_MAX
         skew = None if is_chance else _skew(number, commonest, len(values))
@@ -181,6 +182,7 @@ class Inference:
         schemas = (self._table.keys, *(index.keys for index in self._table.global_indexes))
         hashed = self._roots_of(key for schema in schemas for key in schema.hash)
         heat = {root: _commonest(self._columns[root]) if root in hashed else 0 for root in rules}
+        # Prefer a root that is unique already, then the least skewed, and then the last one of the key.
         name = min(reversed(rules), key=lambda root: ("unique" not in rules[root], heat[root]))
         texts = [each["S"] for each in self._columns[name] if each and "S" in each]
         is_timed = rules[name].get("time") in ("second", "millisecond") and rules[name]["days"] >= 1
@@ -212,6 +214,7 @@ def _skew(distinct: int, commonest: int, items: int) -> float | None:
         return None
 
     def error(skew: float) -> float:
+        # The quantile 0.0 draws the commonest value; the draw's other fields do not affect its share.
         _, share = Numbered(ValueTemplate(()), distinct, skew).draw(Draw(1, 0.0, 1, 1, None))
         return abs(share - commonest / items)
 
@@ -228,7 +231,7 @@ def _is_plain(column: _Column) -> bool:
 
 
 def _as_table(rule: Any) -> dict[str, Any]:
-    """Return the rule as a TOML table, to which options can be added."""
+    """Return the rule as a TOML table, to which options can be added. A dict such as {"$B": …} is a constant."""
     return rule if isinstance(rule, dict) and not next(iter(rule)).startswith("$") else {"value": rule}
 
 

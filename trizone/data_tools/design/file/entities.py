@@ -74,6 +74,7 @@ def entity_of(name: str, raw: object, tables: list[str], count: int) -> Entity:
     check_known(table, tables, "a table of the design", (*path, "table"))
     if not given.attributes and not given.items:
         raise DesignError(f"[{dotted(path)}] needs attributes or items.", path)
+    # The tag $M converts each item as a map, even if its only attribute has the name of a tag.
     items = tuple(value_of({"$M": each}, (*path, "items"))["M"] for each in given.items)
     names = {*given.attributes, *(name for item in items for name in item)}
     attributes = {each: _attribute(raw, names, (*path, "attributes", each)) for each, raw in given.attributes.items()}
@@ -88,7 +89,7 @@ def _attribute(raw: Any, names: set[str], path: KeyPath) -> AttributeRule:
     if not path[-1]:
         raise DesignError("An attribute's name cannot be empty.", path[:-1])
     if not isinstance(raw, dict) or any(key.startswith("$") for key in raw):
-        raw = {"value": raw}
+        raw = {"value": raw}  # a bare value, or one with a type tag such as $B, is short for this
     given = section(raw, _AttributeSection, path)
     chosen = raw.keys() & _OPTIONS.keys()
     if len(chosen) != 1:

@@ -62,10 +62,11 @@ def pattern_of(name: str, raw: Any, tables: dict[str, Table], entities: dict[str
     if action == "update" and not given.changes and not given.append:
         raise DesignError("An update needs set or append.", path)
     own = _entities(getattr(given, action), action, tables, entities, (*path, action))
-    if given.index is not None:
+    if given.index is not None:  # "" demands the table itself, and None leaves the choice open
         check_known(given.index, ["", *indexes_of(tables[own[0].table])], "an index of its table", (*path, "index"))
     names = {name for entity in own for name in entity.names}
     _check_attributes(given, names, own, path)
+    # `set` has either new values by name, or just names. None then stands for any value but the current one.
     if isinstance(given.changes, dict):
         changes = {name: value_of(each, (*path, "set", name)) or None for name, each in given.changes.items()}
     else:
@@ -103,7 +104,7 @@ def _entities(
 ) -> tuple[Entity, ...]:
     """Return the entities that a pattern names. A table's name stands for all its entities."""
     found: dict[str, Entity] = {}
-    for name in _listed(named) or [""]:
+    for name in _listed(named) or [""]:  # an empty name must fail the check too
         check_known(name, {*entities, *tables}, "an entity or table of the design", path)
         of_table = {key: each for key, each in entities.items() if each.table == name}
         found |= {name: entities[name]} if name in entities else of_table

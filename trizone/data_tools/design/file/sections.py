@@ -107,6 +107,7 @@ def _comparison(raw: Any, path: KeyPath) -> Comparison:
     check_known(operator, get_args(Operator), f"one of {', '.join(get_args(Operator))}", (*path, operator))
     operands = operand if operator == "between" and isinstance(operand, list) else [operand]
     values = tuple(value_of(each, path) for each in operands)
+    # `compare` gives None for values that cannot be ordered, and 1 if the first is greater.
     if operator == "between" and (len(values) != 2 or compare(*values) in (None, 1)):
         raise DesignError("between needs a lower and an upper bound of one type.", path)
     if operator == "begins_with" and not values[0].get("S"):
