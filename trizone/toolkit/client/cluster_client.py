@@ -106,6 +106,7 @@ class ClusterClient:
             return [RouterClient(self.target, self._variables)]
         settings = self.settings
         run = self._run_file()
+        # Without a run file the target is settings files. Port 0 in them means any free port, so a survey must tell.
         if run is None and isinstance(settings, RouterSettings) and not settings.listen.endswith(":0"):
             addresses = [_reachable(settings.listen)]
         elif run is None:
@@ -270,7 +271,7 @@ def _unmatched_denies(settings: Settings, file_users: Sequence[User], catalog: C
     users = (user_from_wire(each).user for each in catalog.users if may_have_denies(each.definition.decode()))
     tables = (decode_table(each.definition) for each in catalog.tables if may_have_denies(each.definition.decode()))
     all_policies = named_policies((*file_users, *users), tables)
-    policies = [each for each in all_policies if may_have_denies(each[1])]
+    policies = [each for each in all_policies if may_have_denies(each[1])]  # pairs of name and document
     if not policies:
         return []
     from trizone.router.introspection import unmatched_denies  # slow, because it loads every API
@@ -311,6 +312,7 @@ def _routers_of_cluster(routers: list[RouterClient], cluster_id: str) -> list[Ro
 
 
 def _reachable(listen: str) -> str:
+    """Return the address to connect to for a process that listens at `listen`, which may be a wildcard."""
     return advertised(listen) or listen
 
 

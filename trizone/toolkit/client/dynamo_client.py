@@ -81,8 +81,9 @@ class DynamoClient:
     def pages(
         self, operation: str, cursor: str, request: dict[str, Any], on_retry: RetryCallback | None = None
     ) -> Iterator[dict[str, Any]]:
-        """Yield each page of a response. `cursor` is "NextToken", or the end of the name LastEvaluated….
+        """Yield each page of a response.
 
+        `cursor` is "NextToken", or a suffix such as "Key", which stands for LastEvaluatedKey and ExclusiveStartKey.
         The cursor is stored in `request`. The caller may change its other members, such as Limit, between pages.
         """
         last_name = f"LastEvaluated{cursor}"
@@ -204,9 +205,11 @@ class DynamoClient:
 
     def _may_retry(self, error: ApiError, operation: str) -> bool:
         """Return whether a retry after this error is safe and may succeed."""
-        if error.reason is Reason.MAY_REPEAT:  # these leave the same item when they are applied twice
+        if error.reason is Reason.MAY_REPEAT:
+            # The router warns that a retry may apply the write twice. These operations then still leave the same item.
             return operation in ("PutItem", "DeleteItem", "BatchWriteItem")
-        if error.reason is Reason.REPLY_TRIMMED:  # each retry would be recognised, and get this error again
+        if error.reason is Reason.REPLY_TRIMMED:
+            # The write was applied, but its reply is no longer stored. Every retry would get this error again.
             return False
         return error.status >= 500 or error.type == "ReplicatedWriteConflictException"
 

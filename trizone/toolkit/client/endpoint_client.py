@@ -99,7 +99,7 @@ class EndpointClient(DynamoClient):
             elif error.type in UNSIGNED:
                 advice = f" {self._signing_advice}"
             raise EndpointError(sentence + advice, error.type, error.reason) from None
-        member, kind = _REQUIRED_MEMBERS.get(operation, ("", object))
+        member, kind = _REQUIRED_MEMBERS.get(operation, ("", object))  # the default accepts any response
         if not isinstance(response.get(member), kind):
             raise self._foreign()
         return response

@@ -109,6 +109,7 @@ class _RouterSearch(Generic[_Record]):
 
     def _poll(self, routers: Sequence[RouterClient]) -> list[RouterClient]:
         """Ask all at once, and return those that have answered."""
+        # The query lists the short ids of the routers that have answered, so that they do not send their records again.
         seen = ",".join(each.tag for each in list(self._pages)[:SEEN_MAX])
         target = replace(self._query, seen=seen).target(self._path)
         answering = []
@@ -145,6 +146,7 @@ class _RouterSearch(Generic[_Record]):
         clients = [RouterClient(parse_endpoint(each), entry.variables) for each in urls]
         if not clients:
             return []
+        # An address may lead to another cluster from here, so compare the clusters' tags before sending credentials.
         own, *tags = self._pool.map(_cluster_tag, [entry, *clients])
         return [client for client, tag in zip(clients, tags, strict=True) if own and tag == own]
 
@@ -162,6 +164,7 @@ class _RouterSearch(Generic[_Record]):
         """Return a sentence for each listed router and each given address that has not answered."""
         errors = dict(self._errors)
         problems = []
+        # A router of an older version refuses the route, and does not say who it is.
         has_met_older = any(isinstance(each, RefusedError) for each in errors.values())
         for router in self._missing(listed or ()):
             error = errors.pop(router.address, None) or errors.pop(router.advertised, None)

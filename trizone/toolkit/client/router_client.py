@@ -61,6 +61,7 @@ class RouterClient(DynamoClient):
             body = msgspec.json.encode(command)
         except UnicodeEncodeError:
             raise RefusedError("A name or key is not UTF-8.") from None
+        # The router replies with the result of `command.run`, so its annotation says how to decode the reply.
         kind: type[_Result] = get_type_hints(command.run)["return"]
         return self.ask(kind, "PUT", COMMANDS_PATH + type(command).__name__, body, COMMAND_TIMEOUT_S)
 
@@ -122,7 +123,7 @@ class RouterClient(DynamoClient):
                         f"{tried} did not answer the command. Check whether it took effect before you repeat it."
                     ) from None
                 if is_connected:
-                    break
+                    break  # the scheme was right, so the other one would not help
             else:
                 self.endpoint = tried
                 self.headers = {name.lower(): value for name, value in response.getheaders()}

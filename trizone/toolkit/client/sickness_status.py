@@ -68,16 +68,16 @@ def broken_links(
     A node that neither reports nor is reached through a relay is down, so the links to it are left out.
     """
     running = {report.node.node for report in reports}
-    relays: dict[tuple[str, str], str | None] = {}
+    relays: dict[tuple[str, str], str | None] = {}  # by broken link (source, target): its relay, if it has one
     for router in routers:
-        if router.is_isolated:
+        if router.is_isolated:  # no storage node answers it, so all its links are broken
             address = router.advertised or router.address
             source = process_name(router.name, address) if address else router.name
             relays |= {(source, report.node.name): None for report in reports}
     for report in reports:
         for link in report.broken_links:
             ends = link.source, names.get(link.node, str(link.node))
-            if link.is_relayed:
+            if link.is_relayed:  # the reporting node passes the source's requests on
                 relays[ends] = report.node.name
             elif link.node in running:
                 relays.setdefault(ends, None)

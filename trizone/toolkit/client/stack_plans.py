@@ -46,8 +46,9 @@ class ProposedChanges:
     """A change set. Even without `changes` it may not be empty: outputs or skipped resources can differ.
 
     `loss` is a sentence on what it deletes, or "" if none of that can have items. `at_risk` names those that can.
-    It `is_foreign` if the stack appears to be another project's, and `takeover` is a sentence if it could also harm
-    that project. `seeds` are files of items, by their tables.
+    Two projects may have the same default stack name. `is_foreign` says that the stack appears to be another
+    project's, and `takeover` is a warning if the plan could also harm that project, or else "".
+    `seeds` are files of items, by their tables.
     """
 
     name: str
@@ -95,7 +96,7 @@ def proposal_of(described: Members, loaded: LoadedTemplate) -> ProposedChanges:
     if "\n" not in loaded.body:  # the template was sent as one line, so the router's line numbers are not the file's
         found = [each.removeprefix("line 1: ") for each in found]
     warnings += found
-    if loaded.seeds is None:
+    if loaded.seeds is None:  # the project has seeds, but they were not asked for; () means that it has none
         advice = "add --seed, which for up and run takes the same file as --stack"
         warnings.append(f"The seeds of the plugin serverless-dynamodb are not loaded; to load them, {advice}.")
     region = described["StackId"].split(":")[3]

@@ -100,7 +100,7 @@ class StackClient:
                 if earlier := self._earlier_reading(source, options, None):
                     return earlier
                 raise
-            if not loaded.has_settings:
+            if not loaded.has_settings:  # without .env or samconfig files, both readings are the same
                 return loaded
             return self._earlier_reading(source, options, loaded) or loaded
 
@@ -149,6 +149,8 @@ class StackClient:
                 plan = plans.enter_context(self._planned(source, self.load(source)))
                 plan.check()
             except RefusedError as error:
+                # Try without the nested stacks. Failing that, yield the refused plan, if there is one, so that the
+                # caller can show its errors.
                 plan = self._parent_alone(source, error, plans) or (plan and self._with_parents_named(plan))
                 if plan is None:
                     raise
@@ -158,6 +160,7 @@ class StackClient:
         """Return the plan without the nested stacks, which earlier versions did not read, if that can stand in."""
         with suppress(RefusedError):
             loaded = self.load(source, reads_nested=False)
+            # The loader marks each nested stack that it skips as UNREAD. A strict cluster forbids this fallback.
             if kinds.UNREAD not in loaded.body or StrictRule.NESTED_STACK_ERROR in strict_rules_of(self._router):
                 return None
             plan = plans.enter_context(self._planned(source, loaded))
@@ -192,7 +195,11 @@ class StackClient:
 
     @contextmanager
     def _planned(self, source: StackSource, loaded: LoadedTemplate) -> Iterator[ProposedChanges]:
-        """Yield the plan. One that harmlessly changes another project's stack does not make it this project's."""
+        """Yield the plan of a change set with this project's fingerprints.
+
+        If that would change another project's stack without harm (no `takeover`), plan again with the fingerprint
+        `_SHARED`, so that the deployment does not mark the stack as this project's.
+        """
         with self._change_set(source, loaded, fingerprints(loaded.folder)) as plan:
             if plan.takeover or not plan.is_foreign:
                 yield plan

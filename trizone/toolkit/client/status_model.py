@@ -391,7 +391,7 @@ def partitions(
 ) -> tuple[PartitionStatus, ...]:
     """Return the status of the partitions that have this `state` in the catalog, ordered by table and range."""
     reported = {report.node.node: {replica.replica: replica for replica in report.replicas} for report in reports}
-    hung = {report.node.node for report in reports if report.impairment.hung_s}
+    hung = {report.node.node for report in reports if report.impairment.hung_s}  # nodes whose disk does not answer
     names = {record.table: record.name for record in catalog.tables}
     tables = {record.table: _shown_name(record, names) for record in catalog.tables}
     nodes = {record.node: record for record in catalog.nodes}
@@ -438,7 +438,7 @@ def _partition(
     partition = partition_from_wire(record)
     answering = filter(None, (reported.get(place.node, {}).get(place.replica) for place in record.replicas))
     newest = max(filter(_has_items, answering), key=lambda each: each.applied, default=None)
-    counts = None if partition.children else newest
+    counts = None if partition.children else newest  # after a split, the children count the items
     return PartitionStatus(
         table,
         record.partition,
@@ -460,10 +460,12 @@ def _state(record: common_pb2.PartitionRecord, reported: dict[int, Any], hung: s
     """Return "ok", "rebuilding" or "degraded", as `PartitionStatus` defines them."""
     wanted = [place for place in record.replicas if place.replica not in record.leaving]
     replicas = (None if place.log_only else reported.get(place.node, {}).get(place.replica) for place in wanted)
-    whole = all(replica is not None and not replica.trouble for replica in replicas)
-    whole = whole and hung.isdisjoint(place.node for place in wanted)
-    stands_in = record.leaving and any(place.log_only for place in wanted)  # nothing is being copied
+    are_all_working = all(replica is not None and not replica.trouble for replica in replicas)
+    are_all_working = are_all_working and hung.isdisjoint(place.node for place in wanted)
+    # `record.change` is set while replicas join or leave. If a log-only replica merely stands in for one that is
+    # leaving, no items are being copied, so the partition counts as degraded.
+    stands_in = record.leaving and any(place.log_only for place in wanted)
     if record.change and not stands_in:
         return "rebuilding"
     has_enough_zones = len({place.zone for place in wanted}) == max(len(wanted), REPLICAS)
-    return "ok" if whole and has_enough_zones else "degraded"
+    return "ok" if are_all_working and has_enough_zones else "degraded"

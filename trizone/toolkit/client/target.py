@@ -86,6 +86,7 @@ def locate(arguments: argparse.Namespace) -> Target:
     endpoint: Endpoint | None = arguments.url or arguments.endpoint
     if arguments.port:
         endpoint = Endpoint("", HOST, arguments.port)
+    # `is DATA_DEFAULT` means that --data was not given. The container image may have recorded its cluster's port.
     if endpoint is None and arguments.data is DATA_DEFAULT and (port := container_port()):
         endpoint = Endpoint("", HOST, port)
     if endpoint is None:

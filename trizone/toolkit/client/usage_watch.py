@@ -42,7 +42,11 @@ class UsageWatcher:
             polls += 1
 
     def pages(self, *, is_last: bool = False) -> Iterator[UsagePage]:
-        """Yield the requests since the last call. A page has a `gap` if its router is new or does not answer."""
+        """Yield the requests since the last call.
+
+        A page's `gap` says that requests may be missing, as when its router is new. The final call, with `is_last`,
+        tries to reach all routers, and reports a failure as an empty page with a gap.
+        """
         polls = self._polls_to_reach_all() if is_last else 1
         for _ in range(polls):
             known = set(self._cursors.by_feed)

@@ -98,7 +98,10 @@ def redirection(inherited: Mapping[str, str], endpoint: str, also_passed: Collec
 
 
 def node_preload(inherited: Mapping[str, str], file: Path = NODE_HOOK) -> dict[str, str]:
-    """Return the variable that loads a file into every Node process. The default serves SDKs that need an endpoint."""
+    """Return the variable that loads a file into every Node process.
+
+    The default file sets the endpoint in JavaScript SDKs that do not read the endpoint variables.
+    """
     quoted = str(file).replace("\\", "\\\\").replace('"', '\\"')
     return {"NODE_OPTIONS": extended(inherited.get("NODE_OPTIONS", ""), " ", f'--require "{quoted}"')}
 

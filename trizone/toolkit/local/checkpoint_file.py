@@ -59,7 +59,7 @@ class CheckpointFile:
             self.path.unlink(missing_ok=True)
 
     def close(self) -> None:
-        """Give up the lock, and remove its file if that is empty."""
+        """Give up the lock, and remove its file if that is empty. A backfill lists its failed items in that file."""
         with self._reporting(), self._lock:
             if not os.fstat(self._lock.fileno()).st_size:
                 self._lock_path.unlink(missing_ok=True)

@@ -137,6 +137,7 @@ class DataDirectory:
             for folder in (self.config, self.logs):
                 folder.mkdir(exist_ok=True)
         self._take(time.monotonic() + timeout_s)
+        # On a system without /proc, this lets other commands verify that this process uses the folder.
         processes.declare_open(self.path / "lock")
 
     def _take(self, deadline: float) -> None:
@@ -233,7 +234,7 @@ def clusters_in(path: Path) -> list[DataDirectory]:
 def running_cluster(path: Path) -> DataDirectory:
     """Return the one cluster that runs in a data directory. Raises CommandError."""
     directory = clusters_in(path)[0]
-    if directory.path != path.absolute():
+    if directory.path != path.absolute():  # it is a region's subfolder
         raise CommandError(f"{path} holds several regions; name one, as in --data {shlex.quote(str(directory))}")
     if not directory.in_use():
         raise NoClusterError(f"The cluster in {directory} is not running.", code=1)

@@ -19,9 +19,9 @@ def write_output(path: Path, content: bytes, *, replaces: bool) -> None:
     """
     is_new = not (replaces and os.path.lexists(path))
     if is_new:
-        path.open("xb").close()
+        path.open("xb").close()  # claims the name atomically, or raises FileExistsError
     try:
-        is_regular = path.is_file() and path.parent != Path("/dev")
+        is_regular = path.is_file() and path.parent != Path("/dev")  # /dev/stdout may lead to a regular file
         was_replaced = is_regular and _replace(path.resolve(), content)
         if not was_replaced:
             path.write_bytes(content)
@@ -33,7 +33,7 @@ def write_output(path: Path, content: bytes, *, replaces: bool) -> None:
 
 def _replace(path: Path, content: bytes) -> bool:
     """Replace a file atomically. Return False if its folder is read-only, or it is mounted by itself."""
-    path.open("ab").close()  # renaming would replace a read-only file too
+    path.open("ab").close()  # raises for a read-only file, which renaming would silently replace
     try:
         with tempfile.TemporaryDirectory(prefix=".trizone-", dir=path.parent) as folder:
             draft = Path(folder, path.name)

@@ -61,7 +61,10 @@ class Parser(argparse.ArgumentParser):
     """The names of the subcommands under each heading of the help, if there are too many for one list."""
 
     def add_subcommand(self, name: str, summary: str, run: Callable[[argparse.Namespace], int | None] | None) -> Parser:
-        """Add a subcommand, whose name the parsed arguments get as `action`. `run` is None if it has its own."""
+        """Add a subcommand, whose name the parsed arguments get as `action`.
+
+        `run` executes it. Pass None if it gets subcommands of its own, or its `run` is set later.
+        """
         command = self._subcommands.add_parser(name, help=summary, description=summary)
         command.set_defaults(run=run)
         return command
@@ -119,7 +122,7 @@ class Parser(argparse.ArgumentParser):
             super()._check_value(action, value)
         except argparse.ArgumentError as error:
             if action.nargs == argparse.PARSER:
-                self.command(value)
+                self.command(value)  # exits with the error for an unknown subcommand
             self.error(str(error), _meant(str(value), [str(choice) for choice in action.choices or ()]))
 
 
