@@ -27,12 +27,15 @@ def _console(arguments: argparse.Namespace) -> None:
 
     check_installed()
     client = client_for(arguments)
-    os.environ.update(client.router.variables)  # sessions, their child processes and copied commands need them
+    # Export the cluster's AWS_REGION and AWS_CA_BUNDLE for the console's sessions, their child processes, and the
+    # commands that it offers for copying.
+    os.environ.update(client.router.variables)
     endpoint = connect(client.endpoint()).router.probe()
     region = os.environ.get("AWS_REGION") or os.environ.get("AWS_DEFAULT_REGION") or "us-east-1"
     with contextlib.suppress(ClientError):  # under auth = enforce, only admins may ask
         region = connect(endpoint).status().region
     with contextlib.closing(ConsoleSession(endpoint, region)) as anonymous:
+        # If the cluster refuses a session that has not signed in, it enforces authentication.
         listener = ConsoleListener(arguments.console_port, endpoint.port, enforces=bool(anonymous.refusal()))
     from trizone.console.server import serve  # it fails unless the console's extra is installed
 

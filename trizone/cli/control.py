@@ -99,7 +99,8 @@ def _ask(arguments: argparse.Namespace, path: str, request: object, kind: type[_
     """Send a control request to the test server, for --key if given, and decode the reply as `kind`."""
     from trizone.toolkit.client.router_client import COMMAND_TIMEOUT_S  # stop and logs need no client
 
-    router = connect(locate(arguments), {"AWS_ACCESS_KEY_ID": ""}).router  # a signature would choose a key
+    # Send it unsigned. A server with --isolate would otherwise apply it only to the signature's access key.
+    router = connect(locate(arguments), {"AWS_ACCESS_KEY_ID": ""}).router
     prefix = f"/key/{arguments.key}" if arguments.key else ""
     return router.ask(kind, "PUT", prefix + path, msgspec.json.encode(request), COMMAND_TIMEOUT_S)
 

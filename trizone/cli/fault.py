@@ -45,6 +45,7 @@ def define_fault(fault: Parser) -> None:
     kinds = adding.add_subparsers(dest="kind", required=True, metavar="FAULT", prog=adding.prog)
     for name, kind in KINDS.items():
         add = kinds.add_parser(name, help=kind.summary, description=kind.summary)
+        # `kind.either` lists options of which exactly one must be given.
         either = add.add_mutually_exclusive_group(required=True) if kind.either else add
         for option in kind.options:
             if option == "seconds":

@@ -136,7 +136,9 @@ def _key_file_of(arguments: argparse.Namespace) -> Path:
     if len(files) > 1:
         raise CommandError("These regions have different key files; name one region's folder with --data.")
     file = Path(files.pop())
-    if default_keys and read_keys(file)[0].id not in default_keys:  # a change would ask to overwrite the good copies
+    # The data directory records the id of its default key. Refuse a file with another, because after a change the user
+    # is told to update their copies, and would overwrite the right ones.
+    if default_keys and read_keys(file)[0].id not in default_keys:
         raise CommandError(
             f"{file} is not the key file of this cluster, which has the key {min(default_keys)}; put that file back."
         )

@@ -81,7 +81,7 @@ def _manage(arguments: argparse.Namespace) -> None:
         print(json.dumps([asdict(node) for node in nodes], indent=2))
     elif arguments.action == "list":
         show_nodes(nodes)
-    elif not nodes:
+    elif not nodes:  # a change returns the affected node, unless it has removed it
         print(f"Node {arguments.node} is removed. Stop its process; its data directory may be deleted.")
     else:
         (node,) = nodes

@@ -1,4 +1,9 @@
-"""`trizone node recover`: lets a stopped node's replicas serve after their majority is permanently lost."""
+"""`trizone node recover`: lets a stopped node's replicas serve after their majority is permanently lost.
+
+A *survivor* is a replica in the node's files. An *order*, from --partition, is a pair of partition id and replica id;
+it makes that replica the partition's only voter. --accept-loss solves another problem: it lets a node start although it
+has lost writes that it had flushed. Both need --unsafe.
+"""
 
 from __future__ import annotations
 
@@ -119,6 +124,7 @@ def _stopped(settings: StorageNodeSettings, *, may_have_lost: bool) -> Iterator[
 
 def _warn_of_journals(topology: Topology) -> None:
     """Warn if this region votes for tables that are strongly consistent across regions."""
+    # Such a table has a `journal`, a log shared by its regions. A witness region votes without having the table.
     names = {each.table.name for each in topology.tables.values() if each.table.journal and not each.table.index_of}
     if strong := sorted(names | witnessed_names(topology)):
         print(JOURNAL_WARNING.format(", ".join(strong)), file=sys.stderr)

@@ -34,6 +34,7 @@ def detach(client: ClusterClient, table: str, *, unsafe: bool) -> None:
         "acknowledged. If those regions return, they go on with a separate table of this name.",
         file=sys.stderr,
     )
+    # A leader needs a majority, so another region is alive. Refuse, unless strong consistency has ended (DISSOLVED).
     is_led = status is not None and status.leader and journal.state != "FORCED"
     if is_led and reason_of(status.reason, "", status.trouble) is not Reason.DISSOLVED:
         advice = "Dissolve the table with UpdateTable, which loses nothing"

@@ -1,7 +1,8 @@
 """Defines and runs `trizone regions status`, `compare` and `detach`, which ask each region's replicator process.
 
 A *link* sends one global table's changes from one region to another. A *strong table* is strongly consistent across
-regions, and uses a log that they share, its *journal*.
+regions, and uses a log that they share, its *journal*. A *witness* region votes in it without having the table.
+A link is *parked* while its destination refuses changes whose timestamps are ahead of its clock.
 """
 
 from __future__ import annotations
@@ -120,7 +121,7 @@ def show_status(found: dict[str, Any], *, as_json: bool, details: bool = False) 
 def _journal_row(region: str, journal: Any) -> tuple[object, ...]:
     """Return one region's view of a journal, as a row of `JOURNAL_COLUMNS`."""
     region_label = f"{region} (witness)" if region == journal.witness else region
-    if journal.standby:
+    if journal.standby:  # this replicator does not run the journal, and so has no figures
         note = "no replicator that answered runs this journal"
         return journal.table, region_label, journal.state, "", "", "", "", "", note
     problems = []

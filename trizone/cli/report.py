@@ -128,6 +128,7 @@ def _show_hot(status: Status) -> None:
 
 def _contents(each: PartitionStatus) -> Sequence[object]:
     """Return a partition's row of ranges and sizes. A plus marks a bound inside an item collection."""
+    # A row key begins with the partition key's hash, so a longer bound includes a sort key.
     low, high = (
         hash_[:HASH_DIGITS] + ("+" if len(key or "") > len(hash_) else "")
         for hash_, key in zip(each.range, each.keys, strict=True)
@@ -185,6 +186,7 @@ def _table_health(status: Status) -> Iterator[Sequence[object]]:
 
 def _note(partitions: Sequence[PartitionStatus], status: Status) -> str:
     """Name the nodes that an operator has to look at."""
+    # For each partition that has lost its majority: the nodes that answer and hold its items, or () if none does.
     lost = [status.survivors[each.partition] for each in partitions if each.partition in status.survivors]
     survivors = Counter(node for nodes in lost for node in nodes)
     missing = {replica.node for each in partitions for replica in each.replicas if replica.position is None}

@@ -65,6 +65,7 @@ def run_with_server(arguments: argparse.Namespace, command: list[str]) -> int:
     if not command:
         raise CommandError("Name the command, as in: trizone run -- npm test")
     up = UpOptions(DATA_DEFAULT, arguments.port, stack=tuple(template_argv(arguments)), seed=arguments.seed)
+    # Defaults that the user's --set overrides. GET / answers 400, as DynamoDB Local does.
     arguments.set = [("root_status", "400"), ("strict", _strict_by_default()), *arguments.set]
     region = arguments.region or os.environ.get("AWS_REGION") or region_in(os.environ)
     if arguments.check:
@@ -94,6 +95,7 @@ def _check(arguments: argparse.Namespace, command: list[str], up: UpOptions, opt
         session = CheckSession(CheckOptions(Path.cwd(), arguments.report, arguments.baseline, tuple(arguments.only)))
     except ValueError as error:
         raise CommandError(str(error)) from None
+    # The slice has the options between "trizone run" and the user's command.
     words = ["trizone", "run", *_without_check_options(sys.argv[2 : -len(arguments.program)])]
 
     def repeat(trial: Trial) -> str:

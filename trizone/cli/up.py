@@ -263,6 +263,7 @@ def _container(arguments: argparse.Namespace) -> int:
         )
 
     _add_environment(arguments)
+    # Commands inside the container look in ./data by default. If the cluster is elsewhere, record its port for them.
     if arguments.port and (arguments.ephemeral or arguments.single_process or arguments.data):
         with contextlib.suppress(OSError):  # commands still find the cluster with --port
             image.PORT_FILE.write_text(str(arguments.port))
@@ -296,6 +297,7 @@ def _add_environment(arguments: argparse.Namespace) -> None:
     arguments.single_process |= _is_on(image.SINGLE_PROCESS_VARIABLE)
     arguments.isolate |= _is_on(image.ISOLATE_VARIABLE)
     if arguments.single_process and os.environ.get(image.START_VARIABLE, image.PLAIN) != image.PLAIN:
+        # The container was started with DynamoDB Local's command line, so answer GET / as that does.
         values.setdefault("root_status", "400")
     if seed := os.environ.get(image.SEED_VARIABLE):
         arguments.seed = arguments.seed or Path(seed)

@@ -1,4 +1,8 @@
-"""Runs `trizone cluster backup` and `trizone cluster restore`, and prints their results."""
+"""Runs `trizone cluster backup` and `trizone cluster restore`, and prints their results.
+
+Backups are kept in the *archive*, a folder or S3 bucket in which each cluster has a subfolder, its `root`. A backup's
+`copy` is its copy of the catalog (tables, users, stacks and event source mappings), or None if that file is damaged.
+"""
 
 from __future__ import annotations
 

@@ -111,7 +111,7 @@ def _time(text: str) -> int:
         raise argparse.ArgumentTypeError(f"{text!r} is not a time, such as 2026-12-25T14:30:00Z") from None
     if not 0 < seconds <= time.time() + CLOCKS_DIFFER_S:
         raise argparse.ArgumentTypeError(f"{text!r} is in the future or before 1970; without a zone, a time is UTC")
-    return int(round(seconds * 1000, 2))
+    return int(round(seconds * 1000, 2))  # rounded first, so that a float's error does not cost a millisecond
 
 
 def _full_name(text: str) -> str:

@@ -1,6 +1,8 @@
 """Runs `trizone archive verify`: finds the archive, shows progress and prints the report.
 
 The *archive* is the folder or S3 bucket that holds a cluster's backups and its data for point-in-time recovery.
+A `Finding` is one thing to restore, such as a backup or a recovery window, whether or not it has a problem. If a
+window is only partly restorable, `intact` has its usable periods.
 """
 
 from __future__ import annotations
@@ -85,6 +87,7 @@ def _plain_settings(files: list[str]) -> Settings:
     """Return the settings for S3, from these files or else the environment."""
     if not files:
         given = {name: value for name, value in environment_values(os.environ).items() if name.startswith("s3_")}
+        # No cluster is contacted, so the required fields get placeholders.
         return overridden(RouterSettings(cluster_id="none", name="none", auto_admins=("127.0.0.1:1",)), given)
     return connect(SettingsFiles(files)).settings
 

@@ -176,7 +176,7 @@ class _Inbox:
             if not events:
                 return
             for key, _ in events:
-                if key.data is None:
+                if key.data is None:  # the listener, which is registered without data
                     connection = self._listener.accept()[0]
                     self._received[connection] = bytearray()
                     self._selector.register(connection, selectors.EVENT_READ, connection)
@@ -198,7 +198,7 @@ class _Inbox:
                 except msgspec.DecodeError:  # from another version of Trizone
                     self._observation.has_gaps = True
         elif not data:
-            self._observation.has_gaps |= bool(buffer)
+            self._observation.has_gaps |= bool(buffer)  # the sender ended in the middle of a page
             self._drop(connection)
 
     def _drop_all(self) -> None:
@@ -215,6 +215,7 @@ def _stored(router: RouterClient, observation: Observation) -> dict[str, TableUs
     """Return the sizes of the tables that still exist."""
     found = {}
     with closing(RouterClient(router.endpoint, router.variables, interactive=True)) as client:
+        # A group that merges several generated table names has no single table to describe.
         groups = (each for each in observation.tables.all if not each.has_several)
         for group in sorted(groups, key=lambda each: each.table.created):  # the last of a name is the one that exists
             try:

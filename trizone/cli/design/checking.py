@@ -29,6 +29,7 @@ def check(path: Path, load_s: int, *, strict: bool, as_json: bool) -> int:
         with path.open("rb") as file:
             content = file.read(FILE_BYTES_MAX + 1)
             prediction = prediction_of(content)
+        # The prediction has sample items, and what each pattern should read and cost. A real cluster verifies that.
         design = prediction.sample.design
         with Cluster() as cluster, closing(client_of(cluster.endpoint)) as client:
             create_tables(client, prediction.sample)
@@ -36,9 +37,9 @@ def check(path: Path, load_s: int, *, strict: bool, as_json: bool) -> int:
         if load_s:
             print(f"Running the load for {load_s} s, and again if this machine cannot keep the pace.", file=sys.stderr)
             try:
-                with located(content):
+                with located(content):  # adds the file's line number to a DesignError
                     report = run_load(prediction, report, load_s)
-            except DesignError:
+            except DesignError:  # the load test could not run, but the check's own results are still valid
                 print_report(report, strict=strict, as_json=as_json)
                 raise
     except OSError as error:

@@ -98,7 +98,7 @@ def _check(arguments: argparse.Namespace) -> int:
 
 
 def _init(arguments: argparse.Namespace) -> int:
-    if (arguments.source is None) == (not arguments.table):
+    if (arguments.source is None) == (not arguments.table):  # neither or both
         raise CommandError("Give either a file as SOURCE, or the name of a live table with --table.")
     if arguments.source and _names_a_cluster(arguments):
         raise CommandError("A file needs no cluster; to read a live table, give --table instead of SOURCE.")

@@ -84,7 +84,7 @@ def _without_vector_indexes(table: Table) -> Table:
     """Return the table without its vector indexes and the attributes that only they use, and warn of each index."""
     for index in table.vector_indexes:
         warn(f"The vector index {index.name} of {table.name} is left out, because a design has none.")
-    rest = table.with_derived(table.global_indexes)
+    rest = table.with_derived(table.global_indexes)  # replaces both its global and its vector indexes
     used = used_attributes(rest)
     types = {name: kind for name, kind in table.attribute_types.items() if name in used}
     return msgspec.structs.replace(rest, attribute_types=types) if table.vector_indexes else table

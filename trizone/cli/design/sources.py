@@ -89,7 +89,7 @@ class FileSource:
             return False
         if self._path.stat().st_size > SOURCE_BYTES_MAX or not self._path.is_file():
             raise CommandError(f"{self._path} must be a regular file of at most {SOURCE_BYTES_MAX >> 20} MB.")
-        content = self._content = self._path.read_bytes().replace(b"\0", b"")
+        content = self._content = self._path.read_bytes().replace(b"\0", b"")  # so that the patterns match UTF-16
         return b'"DataModel"' in content or bool(_DEFINITION.search(content) and not _TEMPLATE.search(content))
 
     def _from_model(self) -> list[TableSource]:
@@ -134,6 +134,7 @@ class FileSource:
                 continue
             if key in kept and kept[key].item != row.item:
                 self._report(f"{self._path}:{row.line}: The item replaces that of line {kept[key].line}, with its key.")
+            # A facet is the item's kind in a Workbench model. A row without one inherits that of the row it replaces.
             row.facet = row.facet or kept.get(key, row).facet
             kept[key] = row
         return TableSource(
@@ -163,6 +164,7 @@ class FileSource:
         for logical_id, resource in template.resources.items():
             if resource.type in (kinds.TABLE, kinds.GLOBAL_TABLE):
                 try:
+                    # Nothing is deployed, so a reference to another resource resolves to that one's logical id.
                     wanted = _definition(resource.type, template.properties(logical_id, lambda name, _: name), scope)
                 except PropertyError as error:
                     raise template.error(str(error), logical_id, *error.path) from None

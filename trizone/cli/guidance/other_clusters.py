@@ -17,7 +17,7 @@ _THIS_MACHINE = (HOST, ALL_ADDRESSES, "localhost", "::1")
 
 def advice_after(error: BaseException | None, arguments: argparse.Namespace) -> str:
     """Return a hint at another cluster if the error, or one in its chain, says that none was found. Else return ""."""
-    if error is None or "url" not in arguments:  # the advice is about the options of `add_target`
+    if error is None or "url" not in arguments:  # only commands with --data, --port and --endpoint have `url`
         return ""
     named = arguments.url or arguments.endpoint
     port = named.port if named else arguments.port

@@ -54,7 +54,8 @@ if __name__ == "__main__":
     try:
         _deploy_when_upgraded(given)
     except ItemsAtRiskError as error:
-        values = ", with your parameters," if given.parameter else ""  # which may be secret
+        # Parameters may be secret, so the suggested command leaves them out.
+        values = ", with your parameters," if given.parameter else ""
         given.parameter = []
         # The suggested command asks for confirmation, because its plan may differ without the parameters.
         command = shlex.join(["trizone", "stack", "deploy", *template_argv(given), f"--data={given.data}"])

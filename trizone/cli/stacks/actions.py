@@ -37,6 +37,7 @@ def deploy(arguments: argparse.Namespace) -> None:
     with client.planned(source_of(arguments)) as proposed:
         show_plan(proposed, report)
         _check(proposed, warn)
+        # Both are warnings or "": that the plan may harm another project's stack, and that it may delete items.
         if proposed.takeover:
             confirm_loss(proposed.takeover, f"Nothing was changed. {NAME_ADVICE}")
         if proposed.loss and not arguments.delete_items:

@@ -19,7 +19,7 @@ def client_of_first_region(arguments: argparse.Namespace) -> ClusterClient:
     """Return a client of the named cluster. Among several regions it takes the first, even if that one is down."""
     target = locate(arguments)
     if isinstance(target, Path) and os.path.exists(target / REGIONS_FILE):
-        match list(known_replicators(target)):
+        match list(known_replicators(target)):  # the regions' names, in the order of the last start
             case [first, second, *_]:
                 other = shlex.quote(str(target / second))
                 print(printable(f"Using the first region, {first}; --data {other} chooses another."), file=sys.stderr)

@@ -1,4 +1,8 @@
-"""Tells the two meanings of --seed apart: a template's own seeds, or a folder of files."""
+"""Tells the two meanings of --seed apart: a template's own seeds, or a folder of files.
+
+A seed is initial data for tables, and a serverless.yml can name its own. For `trizone stack`, --seed is a flag that
+loads those. For `trizone up` and `trizone run`, it takes a path.
+"""
 
 from __future__ import annotations
 

@@ -63,6 +63,7 @@ def backfill(arguments: argparse.Namespace) -> int:
             arguments.checkpoint,
             restart=arguments.restart,
             undo_path=arguments.undo_file,
+            # 0 previews all items, and None a default sample.
             sample_items=(arguments.sample or 0) if arguments.ask else None,
             confirm=partial(_confirm, f"{options.table} at {client.endpoint}") if arguments.ask else None,
         )
@@ -134,7 +135,8 @@ def _access(arguments: argparse.Namespace) -> tuple[Endpoint, Identity, dict[str
     elif (arguments.aws or arguments.profile) and not arguments.endpoint:
         raise CommandError("--aws and --profile only choose credentials; name the endpoint with --endpoint.")
     else:
-        cluster = connect(target, {"AWS_SESSION_TOKEN": ""})  # only `identity_for` may hand it out
+        # Probe without the user's session token. `identity_for` decides below whether this endpoint may see it.
+        cluster = connect(target, {"AWS_SESSION_TOKEN": ""})
         endpoint = cluster.endpoint()
         variables = dict(cluster.router.variables)
     region = arguments.region or variables.get("AWS_REGION")
@@ -201,7 +203,7 @@ def estimate_lines(sample: BackfillCheckpoint, estimate: Estimate, options: Back
     extent = "all" if sample.is_done else "a sample of"
     yield f"Read {extent} {sample.scanned:,} items: {sample.summary('to change')}. Nothing was written."
     yield sample.overwrite_summary("Values to be replaced in them")
-    if items:
+    if items:  # 0 unless the sample was extrapolated
         yield f"Extrapolated to the {items:,} items that DescribeTable reports: about {changes:,.0f} to change."
     elif not sample.is_done:
         yield "DescribeTable's count is out of date, so these figures cover only the sample; --sample 0 reads all."

@@ -90,6 +90,7 @@ def _copy(arguments: argparse.Namespace) -> int:
     subject = [endpoint, arguments.from_region, arguments.from_key, arguments.name, sorted(set(arguments.tables))]
 
     def announce(destination: Endpoint) -> None:
+        """Print the destination once `destination_for` knows it, and make it a part of the checkpoint's name."""
         print_progress(ProgressEvent("step", f"Copying from {endpoint} to {destination}."))
         subject.append(destination.address)
 

@@ -72,6 +72,7 @@ class _DeployedTemplate:
             except (RefusedError, TemplateError):
                 raise error from None
             say(f"The nested stacks are left out. {error}")
+        # Projects may share a default stack name. Fingerprints identify the folder from which a stack was deployed.
         if not arguments.name and is_from_elsewhere(self._stack, fingerprints(self._loaded.folder)):
             self._check_project(client)
 
@@ -206,6 +207,7 @@ class _DeployedTemplate:
         """Describe the cluster's table of this name for the template's evaluation, or return None."""
         with suppress_api_errors("ResourceNotFoundException", "ValidationException"):
             stream = self._router.call("DescribeTable", TableName=name)["Table"].get("LatestStreamArn", "")
+            # A foreign table is not this stack's. Its deployed resources and functions may still refer to it.
             is_foreign = all(each["PhysicalResourceId"] != name for each in self._resources.values())
             skipped = self._stack.get("Skipped") or ()
             functions = (each["LogicalResourceId"] for each in skipped if each["ResourceType"] in kinds.FUNCTIONS)
