@@ -39,7 +39,7 @@ async def advance_clock(clock: AdvancingClock, regions: Sequence[Services], seco
     outcome = "the clock has moved, but expiry is incomplete"
     for node, hosted in await _settled(regions, outcome, others_seconds=0):
         node.feeds.loop.expire(hosted)  # drops the stream records and other changes that are past their retention
-    # Sweep until no partition finds any more expired items.
+    # Sweep until no partition has work left. `spares=False` also deletes expired items that were only just written.
     while leaders := await _settled(regions, outcome, others_seconds=0):
         not_splitting = [(node, hosted) for node, hosted in leaders if hosted.partition.split is None]
         swept = [await node.upkeep.expiry.sweep(hosted, spares=False) for node, hosted in not_splitting]
