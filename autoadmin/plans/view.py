@@ -74,7 +74,7 @@ class NodeSeen:
         whole.replicas.extend(self.replicas.values())
         return whole
 
-    def with_remote_progress(self, report: node_pb2.Report, now: float) -> NodeSeen:
+    def with_report(self, report: node_pb2.Report, now: float) -> NodeSeen:
         """Return this state with the report's replicas merged in. The cost depends mostly on the number of changes."""
         new = {replica.partition: replica for replica in report.replicas}
         touched = {*new, *report.gone}
@@ -125,7 +125,7 @@ class View:
             known = NodeSeen(report, now, since=since, sizes=sizes)
         elif known is None:
             return self  # a delta to a report that this view lacks
-        seen = known.with_remote_progress(report, now)
+        seen = known.with_report(report, now)
         return self._with(node, seen, report, now)
 
     def _with(self, node: int, seen: NodeSeen, report: node_pb2.Report, now: float) -> View:
