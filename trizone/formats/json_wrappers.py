@@ -251,6 +251,7 @@ def _model(walk: JsonWalker, _: Outline) -> FileRows:
     for _member in walk.only("datamodel"):
         for _table in walk.text.elements():
             yield from _model_table(walk)
+    walk.items.is_model = False
 
 
 def _model_table(walk: JsonWalker) -> FileRows:
