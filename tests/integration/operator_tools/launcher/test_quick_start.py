@@ -46,8 +46,12 @@ async def make():
     process.Router(settings, MemoryTransport(MemoryNetwork()), process.SystemClock(), process.SystemRandom())
 
 asyncio.run(make())
-modules = pkgutil.walk_packages(sys.modules["trizone.router"].__path__, "trizone.router.")
-print(*(name for name in ("prometheus_client.core", *(each.name for each in modules)) if name not in sys.modules))
+loaded = set(sys.modules)
+needed = {"prometheus_client.core"}
+for package in ("trizone.router", "trizone.api"):
+    needed |= {each.name for each in pkgutil.walk_packages(sys.modules[package].__path__, f"{package}.")}
+only_for_tools = {"trizone.router.embedding", "trizone.router.introspection"}
+print(*needed - only_for_tools - loaded)
 """
 
 
