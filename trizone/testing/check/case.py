@@ -125,6 +125,8 @@ class Case:
 
         `dynamodb` and `code` complete the report's sentences "DynamoDB ..." and "The code ...".
         """
+        if self.hit.origin.is_unknown and not self.hit.writes:
+            may_confirm = False  # it may be the test's own read
         if self.run.outcome == "stopped":
             effect = f"did not end, and was stopped after {self.run.seconds:.0f} s."
         elif self.has_failed:

@@ -20,6 +20,17 @@ Values: TypeAlias = dict[str, str]
 """A nested value as short texts by path, such as {"address.city": "Oslo"}."""
 
 
+CALLERS_MAX: Final = 30
+
+
+class SourceLine(NamedTuple):
+    """A line in a function of the application."""
+
+    file: str
+    line: int
+    function: str
+
+
 @dataclass(frozen=True)
 class Origin:
     """Where a request comes from, as a hook in the tested process sees it. The test's own requests have no `file`."""
@@ -39,6 +50,14 @@ class Origin:
     ("direct"). It is "" for other requests."""
     port: int = 0
     """The port of the test's own `Cluster`, if the request is for one."""
+    callers: tuple[SourceLine, ...] = ()
+    """The application's lines that have led to the request's line, innermost first, and at most `CALLERS_MAX`."""
+    forwarders: int = 0
+    """How many functions, from the request's own outwards, have got the request's expression from their caller."""
+    returners: int = 0
+    """How many of them are known to return the whole reply. Under pytest, a trial finds that out instead."""
+    is_unknown: bool = False
+    """Whether a hook should have named the caller but has not. The request may be the test's or the application's."""
 
 
 @dataclass(frozen=True, order=True)
@@ -161,7 +180,9 @@ class SiteFinding(NamedTuple):
 def exchange_from(members: dict[str, Any]) -> Exchange:
     """Return the exchange that has this form in JSON."""
     site = CallSite(**members["site"]) if members["site"] else None
-    return Exchange(**{**members, "site": site, "origin": Origin(**members["origin"])})
+    callers = tuple(SourceLine(*each) for each in members["origin"]["callers"])
+    origin = Origin(**members["origin"] | {"callers": callers})
+    return Exchange(**members | {"site": site, "origin": origin})
 
 
 def at_site(run: RecordedRun, site: CallSite) -> list[Exchange]:

@@ -58,7 +58,7 @@ def exchange_of(
     table = ", ".join(sorted({each.table for each in members}))
     expression = _expression(body)
     site: CallSite | None = CallSite(table=_RANDOM_PART.sub("*", table), operation=operation, expression=expression)
-    if origin is not None:
+    if origin is not None and not origin.is_unknown:
         # An origin without a file marks a request of the test itself, which has no call site.
         site = CallSite(origin.file, origin.line, origin.function, operation=operation) if origin.file else None
     is_page = operation in ("Query", "Scan") or (operation == "ExecuteStatement" and not writes)

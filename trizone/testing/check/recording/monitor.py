@@ -110,6 +110,8 @@ class Monitor:
         origin = Origin() if self._is_for_pytest else None
         with suppress(KeyError, msgspec.DecodeError):
             origin = msgspec.json.decode(request.headers[ORIGIN_HEADER.encode()], type=Origin)
+        if origin is None and b"aws-sdk-js/3" in request.headers.get(b"user-agent", b""):
+            origin = Origin(is_unknown=True)  # the hook for Node.js has missed it
         cluster = self._cluster(tenant, origin.port if origin and self._is_for_pytest else 0)
         self._has_mappings |= request.target.startswith(_MAPPING_PATHS)
         if request.target.startswith(FAULTS_PATH.encode()) and request.method != b"GET":
