@@ -47,6 +47,8 @@ _LENIENT = "trizone_lenient"
 _LENIENT_HELP = "with --trizone, turn the setting strict off, and serve some requests that AWS refuses"
 _CHECK_OPTIONS: dict[str, dict[str, Any]] = {
     "report": {"metavar": "FILE", "help": "write the findings of --trizone-check as JSON"},
+    "sarif": {"metavar": "FILE", "help": "write the findings as SARIF, for the lines of a pull request"},
+    "fail_on_race": {"action": "store_true", "help": "let a confirmed race fail the check, as other findings do"},
     "baseline": {"metavar": "FILE", "help": "accept the findings of this earlier report"},
     "only": {"metavar": "KIND@FILE:LINE", "action": "append", "help": "check only this kind, file or line; repeatable"},
 }
@@ -73,7 +75,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
         parser.getgroup("trizone").addoption(f"--{name.replace('_', '-')}", action="store_true", help=text)
         parser.addini(name, text, type="bool", default=False)
     for name, details in _CHECK_OPTIONS.items():
-        parser.getgroup("trizone").addoption(f"--trizone-{name}", **details)
+        parser.getgroup("trizone").addoption(f"--trizone-{name.replace('_', '-')}", **details)
 
 
 def pytest_load_initial_conftests(early_config: pytest.Config) -> None:
@@ -112,7 +114,7 @@ def _redirect_if_asked(config: pytest.Config, arguments: object) -> None:
     enabled = {name for name in _OPTIONS if getattr(arguments, name, False) or config.getini(name)}
     given = {name: value for name in _CHECK_OPTIONS if (value := getattr(arguments, f"trizone_{name}", None))}
     if given and "trizone_check" not in enabled:
-        raise pytest.UsageError(f"--trizone-{min(given)} needs --trizone-check.")
+        raise pytest.UsageError(f"--trizone-{min(given).replace('_', '-')} needs --trizone-check.")
     if enabled and not config.pluginmanager.has_plugin(_SUITE):
         if sys.platform == "win32":
             raise pytest.UsageError(_NOT_ON_WINDOWS)

@@ -1,4 +1,4 @@
-"""A ticket shop with one bug for each behaviour that `pytest --trizone-check` tries. Its tests pass on any mock."""
+"""A ticket shop with a bug for each behaviour that `pytest --trizone-check` tries. Its tests pass on any mock."""
 
 import contextlib
 

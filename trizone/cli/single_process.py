@@ -48,7 +48,7 @@ NEEDS_PROCESSES: Final = {
     "auth": (None, "off"),
 }
 """Options of `trizone up`, with the only values that a single process supports."""
-_CHECK_OPTIONS: Final = ("report", "baseline", "only")
+_CHECK_OPTIONS: Final = ("report", "sarif", "baseline", "only")
 
 
 def up_single_process(arguments: argparse.Namespace, up: UpOptions, on_ready: Callable[[], None]) -> int:
@@ -91,8 +91,11 @@ def _check(arguments: argparse.Namespace, command: list[str], up: UpOptions, opt
 
     if options.router.faults != "on":
         raise CommandError('--check needs the setting faults = "on".')
+    check_options = CheckOptions(
+        Path.cwd(), arguments.report, arguments.baseline, tuple(arguments.only), arguments.sarif
+    )
     try:
-        session = CheckSession(CheckOptions(Path.cwd(), arguments.report, arguments.baseline, tuple(arguments.only)))
+        session = CheckSession(check_options)
     except ValueError as error:
         raise CommandError(str(error)) from None
     # The slice has the options between "trizone run" and the user's command.
@@ -106,7 +109,7 @@ def _check(arguments: argparse.Namespace, command: list[str], up: UpOptions, opt
 
 
 def _without_check_options(words: list[str]) -> list[str]:
-    """Return the arguments without --report, --baseline, --only and their values."""
+    """Return the arguments without --report, --sarif, --baseline, --only and their values."""
     parser = argparse.ArgumentParser(add_help=False, allow_abbrev=False)
     parser.add_argument(*(f"--{name}" for name in _CHECK_OPTIONS), "--trizone-report")
     return parser.parse_known_args(words)[1]

@@ -89,6 +89,8 @@ def define_run(run: Parser) -> None:
         metavar="FILE",
         help="write the findings of --check to this file, as JSON (default: none)",
     )
+    run.add_argument("--sarif", type=Path, metavar="FILE", help="write the findings as SARIF (default: none)")
+    run.add_argument("--fail-on-race", action="store_true", help="with --pytest, let a confirmed race fail the check")
     run.add_argument(
         "--baseline", type=Path, metavar="FILE", help="accept the findings of this earlier report (default: none)"
     )
@@ -380,9 +382,11 @@ def _run_program(arguments: argparse.Namespace) -> int:
     """Run the command of `trizone run`, and return its exit code."""
     command = arguments.program[1:] if arguments.program[:1] == ["--"] else arguments.program
     if not arguments.check:
-        for name in ("report", "baseline", "only"):
+        for name in ("report", "sarif", "baseline", "only", "fail_on_race"):
             if getattr(arguments, name):
-                raise CommandError(f"--{name} needs --check.")
+                raise CommandError(f"--{name.replace('_', '-')} needs --check.")
+    if arguments.fail_on_race and not arguments.pytest:
+        raise CommandError("--fail-on-race needs --pytest, because the check finds races only there.")
     if arguments.pytest:
         return _run_pytest(arguments, command)
     with without_garbage_collection():
@@ -400,7 +404,9 @@ def _run_pytest(arguments: argparse.Namespace, command: list[str]) -> int:
         raise CommandError(f"--{option} does not go with --pytest, whose plugin starts its own server.")
     options = ["--trizone-check" if arguments.check else "--trizone"]
     options += [f"--trizone-only={each}" for each in arguments.only]
-    for name in ("report", "baseline"):
+    if arguments.fail_on_race:
+        options.append("--trizone-fail-on-race")
+    for name in ("report", "sarif", "baseline"):
         if file := getattr(arguments, name):
             options.append(f"--trizone-{name}={file.absolute()}")
     if arguments.ci:

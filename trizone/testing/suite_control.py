@@ -126,12 +126,13 @@ class _SuiteCommands:
         self._monitor = Monitor(is_for_pytest=True)
         self._front.pass_on = self._monitor.handle
 
-    async def begin_recording(self, trial: object, reads_items: bool) -> None:
+    async def begin_recording(self, trial: object, reads_items: bool, reads_effects: bool) -> None:
         """Start to record one test's requests, and to inject the fault of `trial` if there is one."""
         from trizone.testing.check.model import Trial  # late, so that a run without a check starts sooner
 
         if self._monitor is not None:
-            self._monitor.begin({"": msgspec.convert(trial, Trial) if trial else None}, reads_items=reads_items)
+            plan = {"": msgspec.convert(trial, Trial) if trial else None}
+            self._monitor.begin(plan, reads_items=reads_items, reads_effects=reads_effects)
 
     async def end_recording(self) -> object:
         """Stop recording, and return the test's requests with their replies."""

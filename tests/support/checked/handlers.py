@@ -28,7 +28,7 @@ def only_once(handler):
         mark = key(event["Records"][0]["eventID"], "marks")
         if "Item" not in table().get_item(Key=mark, ConsistentRead=True):
             handler(event, context)
-            table().put_item(Item=mark)
+            table().put_item(Item=mark)  # finds race
 
     return guarded
 

@@ -65,6 +65,23 @@ async def save_and_get(table, n):
     return (await table.get_item(Key=key("a")))["Item"]["n"]  # finds stale-read
 
 
+async def count_blindly(table):
+    item = (await table.get_item(Key=key("a"), ConsistentRead=True))["Item"]
+    await table.put_item(Item=item | {"n": item["n"] + 1})  # finds race
+
+
+async def count_under_a_lock(table, lock):
+    async with lock:
+        item = (await table.get_item(Key=key("a"), ConsistentRead=True))["Item"]
+        await table.put_item(Item=item | {"n": item["n"] + 1})
+
+
+def model_count_blindly():
+    row = Row.get("p", "a", consistent_read=True)
+    row.n += 1
+    row.save()  # finds race
+
+
 def model_count():
     Row("p", "a").update([Row.n.add(1)])  # finds lost-reply
 

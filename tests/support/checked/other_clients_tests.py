@@ -1,8 +1,12 @@
 """Tests of `other_clients`."""
 
+import asyncio
+
+import aioboto3
+
 import other_clients as programs
 from other_clients import run
-from shop_tests import NAMES, each, stored
+from shop_tests import NAMES, each, empty, filled, stored
 
 
 @each([programs.write_once, programs.write_with_the_writer])
@@ -24,6 +28,18 @@ def test_counting(filled):
     run(programs.count)
     programs.model_count()
     programs.model_count_and_swallow()
+    assert stored("n") == [3, 0, 0, 0]
+
+
+def test_reading_and_writing(filled):
+    async def count_twice():
+        async with aioboto3.Session().resource("dynamodb", "us-east-1") as resource:
+            table = await resource.Table("shop")
+            await programs.count_blindly(table)
+            await programs.count_under_a_lock(table, asyncio.Lock())
+
+    asyncio.run(count_twice())
+    programs.model_count_blindly()
     assert stored("n") == [3, 0, 0, 0]
 
 

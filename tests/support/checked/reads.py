@@ -43,7 +43,7 @@ def load():
 
 def bump_blindly():
     seen = table.get_item(Key=key("a"))["Item"]  # finds stale-read
-    table.put_item(Item=seen | {"n": seen["n"] + 1})
+    table.put_item(Item=seen | {"n": seen["n"] + 1})  # finds race
 
 
 def bump_with_a_condition():
@@ -58,7 +58,7 @@ def bump_with_a_condition():
 def register_by_the_index(email):
     if table.query(IndexName="by-email", KeyConditionExpression=Key("email").eq(email))["Count"]:  # finds stale-read
         return False
-    table.put_item(Item=key("user", uuid.uuid4().hex) | {"email": email})
+    table.put_item(Item=key("user", uuid.uuid4().hex) | {"email": email})  # finds race
     return True
 
 
@@ -79,7 +79,8 @@ def register_with_a_marker(email):
 def join_and_count(email):
     table.put_item(Item=key("user", email) | {"email": email})
     table.put_item(Item=key("joined", "log"))
-    return table.query(IndexName="by-email", KeyConditionExpression=Key("email").eq(email))["Count"]  # finds stale-read
+    condition = Key("email").eq(email)
+    return table.query(IndexName="by-email", KeyConditionExpression=condition)["Count"]  # finds stale-read short-page
 
 
 def ship_unless_held():

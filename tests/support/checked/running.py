@@ -31,12 +31,12 @@ def check(folder, *words, project=HERE, python=sys.executable, command=(*PYTEST,
     return Checked(ended.returncode, ended.stdout, json.loads(report.read_text()) if report.exists() else {})
 
 
-def marked(*files, project=HERE):
+def marked(*files, project=HERE, verb="finds"):
     """The bugs that the comments in these files announce."""
     return {
         (file, number, kind)
         for file in files
         for number, line in enumerate((project / file).read_text().splitlines(), 1)
-        for kinds in re.findall(r"(?:#|//) finds (.*)", line)
+        for kinds in re.findall(rf"(?:#|//) {verb} (.*)", line)
         for kind in kinds.split()
     }

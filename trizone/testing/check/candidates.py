@@ -17,9 +17,22 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterator
-from typing import Final, NamedTuple
+from dataclasses import replace
+from typing import Final, NamedTuple, TypeAlias
 
-from trizone.testing.check.model import CallSite, Exchange, Kind, RecordedRun, Trial, rest_of_call
+from trizone.testing.check.model import (
+    CALLERS_MAX,
+    ONLY_ITEM,
+    STUCK_BATCH,
+    CallSite,
+    Exchange,
+    Kind,
+    RecordedRun,
+    SourceLine,
+    Trial,
+    joint_depth,
+    rest_of_call,
+)
 
 LARGE_LIMIT: Final = 1_000
 """With a lower Limit and no filter, a page of ordinary items cannot reach 1 MB. The caller wants just that many."""
@@ -27,18 +40,24 @@ LOOK_BACK: Final = 50
 """How many requests before a read are searched for the write that it could miss."""
 OCCURRENCES_MAX: Final = 200
 """The most requests of one site in one test that are considered."""
+NO_WRITE_BEFORE: Final = "no test reads here just after the application's own write"
+
+DecidingReads: TypeAlias = dict[tuple[CallSite, str], Exchange]
+"""A write that has followed a read in some test, by the read's site and the function that the test has called."""
 
 
 class Candidate(NamedTuple):
-    """A trial, which is more promising the higher its `score`, or the `reason` why this request allows none."""
+    """A trial, which is more promising the higher its `score`, or the `reason` why the `exchange` allows none."""
 
     kind: Kind
-    site: CallSite
+    exchange: Exchange
     trial: Trial | None = None
     score: int = 0
     reason: str = ""
-    usage: str = ""
-    """The function that the test has called, and the request's expression."""
+    depth: int = 0
+    """The position in the request's stack of the line to blame, as far as that is known before a trial."""
+    depth_max: int = CALLERS_MAX
+    """How far outwards the blame may move, if inner functions turn out to be wrappers."""
 
 
 class _FaultOffer(NamedTuple):
@@ -50,43 +69,74 @@ class _FaultOffer(NamedTuple):
     reason: str = ""
 
 
-def candidates(test: str, run: RecordedRun, deciding: set[tuple[CallSite, str]]) -> Iterator[Candidate]:
-    """Yield the candidates for each request of the application, in the order of the requests.
-
-    `deciding` gathers, over all tests, the reads after which a function has written, each with that function.
-    """
-    requests_by_site = Counter[CallSite]()
+def candidates(test: str, run: RecordedRun, deciding: DecidingReads) -> Iterator[Candidate]:
+    """Yield the candidates for each request of the application, in the order of the requests. Add to `deciding`."""
+    requests = Counter[tuple[CallSite, tuple[SourceLine, ...]]]()
     write_numbers: dict[int, int] = {}  # by position in the run: a write's number among the application's writes
     for position, each in enumerate(run.exchanges):
         if (site := each.site) is None:
             continue
-        occurrence = requests_by_site[site]
-        requests_by_site[site] += 1
+        callers = each.origin.callers
+        occurrence = requests[site, callers]
+        requests[site, callers] += 1
         if each.writes:
             write_numbers[position] = len(write_numbers)
         if occurrence >= OCCURRENCES_MAX:
             continue
         rest = rest_of_call(run.exchanges, position) if not each.writes else []
-        if any(later.writes for later in rest):
-            deciding.add((site, each.origin.entry))
-        offers = [*_offers(each, rest)]
-        is_deciding = (site, each.origin.entry) in deciding
-        may_be_stale = each.lag and not (each.start or each.error)
-        hidden = _hidden_write(run.exchanges, position) if may_be_stale else None
+        for kind, fault, score, reason in _offers(each, rest):
+            trial = Trial(test, kind, site, fault, occurrence, callers=callers) if fault else None
+            yield Candidate(kind, each, trial, score, reason, _known_wrappers(kind, each))
+        if not each.lag:
+            continue
         # A stale read matters if it decides a later write, or if it could miss a write of its own call.
-        if hidden is not None:
-            if is_deciding or run.exchanges[hidden].origin.call == each.origin.call:
-                # A later read misses an update, where the first would only miss the item's creation.
-                offers.append(_FaultOffer("stale-read", each.lag, score=2 * is_deciding + min(occurrence, 1)))
-        elif each.lag and is_deciding:
-            offers.append(_FaultOffer("stale-read", reason="no test reads here just after the application's own write"))
-        for kind, fault, score, reason in offers:
-            if fault and run.outcome == "passed":
-                write = write_numbers[hidden] if kind == "stale-read" and hidden is not None else 0
-                trial = Trial(test, kind, site, fault, occurrence, hidden_write=write)
-                yield Candidate(kind, site, trial, score, usage=f"{each.origin.entry} {each.expression}")
-            else:
-                yield Candidate(kind, site, reason=reason or "no passing test reaches it")
+        if write := next((later for later in rest if later.writes), None):
+            deciding[site, each.origin.entry] = write
+        decided = deciding.get((site, each.origin.entry))
+        hidden = None if each.start or each.error else _hidden_write(run.exchanges, position)
+        if hidden is not None and (decided or run.exchanges[hidden].origin.call == each.origin.call):
+            trial = Trial(test, "stale-read", site, each.lag, occurrence, write_numbers[hidden], callers=callers)
+            # A later read misses an update, where the first would only miss the item's creation.
+            score = 2 * bool(decided) + min(occurrence, 1)
+            yield _stale_read(each, decided or run.exchanges[hidden])._replace(trial=trial, score=score)
+        elif decided:
+            yield _stale_read(each, decided)._replace(reason=NO_WRITE_BEFORE)
+
+
+def _stale_read(read: Exchange, write: Exchange) -> Candidate:
+    """Return a candidate without a trial. Its blame goes no further than the function that both reads and writes."""
+    joint = joint_depth(read, write)
+    return Candidate("stale-read", read, depth=min(read.origin.forwarders, joint), depth_max=joint)
+
+
+def _known_wrappers(kind: Kind, exchange: Exchange) -> int:
+    """Return how many functions of the request's stack cannot have a bug of this kind."""
+    origin = exchange.origin
+    if kind in ("short-page", "unprocessed"):
+        wrappers = origin.returners
+    elif kind == "conflict":
+        wrappers = min(origin.returners, origin.forwarders)
+    else:
+        wrappers = origin.forwarders
+    return wrappers if wrappers <= len(origin.callers) else 0  # otherwise only the test would be left to blame
+
+
+def aimed_by_content(trial: Trial, first: Exchange, undisturbed: RecordedRun) -> Trial:
+    """Return the trial so that it finds its request among parallel ones, whose order varies.
+
+    `first` is that request in the test's first run. If its content varies too, a page or batch is found by trying all.
+    """
+    matching = [each for each in undisturbed.exchanges if trial.matches(each)]
+    if len(matching) < 2 or not first.origin.is_parallel:
+        return trial
+    equal = sum(each.digest == first.digest for each in matching)
+    if equal == 1:
+        return replace(trial, digest=first.digest)
+    if trial.kind not in ("short-page", "unprocessed") or trial.occurrence >= len(matching):
+        return trial
+    calls = [each.origin.call for each in matching]
+    call = calls[trial.occurrence]
+    return replace(trial, occurrence=calls.index(call), tries=calls.count(call))
 
 
 def _offers(each: Exchange, rest: list[Exchange]) -> Iterator[_FaultOffer]:
@@ -97,8 +147,12 @@ def _offers(each: Exchange, rest: list[Exchange]) -> Iterator[_FaultOffer]:
         return
     if each.group == "batch":
         size = len(each.keys)
-        fault = "unprocessed" if size > 1 else ""
-        yield _FaultOffer("unprocessed", fault, score=min(size, 4), reason="no test sends a batch of two or more")
+        if size > 1:
+            yield _FaultOffer("unprocessed", "unprocessed", score=min(size, 4))
+        elif each.origin.file and each.operation != "BatchExecuteStatement":
+            yield _FaultOffer("unprocessed", STUCK_BATCH)
+        else:
+            yield _FaultOffer("unprocessed", reason="no test sends a batch of two or more")
     if each.group == "page" and not each.start:
         yield from _page_offers(each, rest)
     if each.writes and not each.is_idempotent:
@@ -118,8 +172,12 @@ def _page_offers(each: Exchange, rest: list[Exchange]) -> Iterator[_FaultOffer]:
     may_have_more = each.rows > 1 or each.limit or each.operation == "Scan"
     if each.is_filtered and each.rows and may_have_more and each.operation != "ExecuteStatement":
         yield _FaultOffer("short-page", "empty-page", score)
-    fault = "short-page" if each.rows > 1 else ""
-    yield _FaultOffer("short-page", fault, score, reason="no test reads two or more items")
+    if each.rows > 1:
+        yield _FaultOffer("short-page", "short-page", score)
+    elif each.rows and each.origin.file and not each.has_whole_key and each.operation != "ExecuteStatement":
+        yield _FaultOffer("short-page", ONLY_ITEM)
+    else:
+        yield _FaultOffer("short-page", reason="no test reads two or more items")
 
 
 def _hidden_write(exchanges: list[Exchange], position: int) -> int | None:

@@ -9,15 +9,26 @@ from __future__ import annotations
 
 import re
 from functools import cached_property
+from itertools import takewhile
 
 from trizone.testing.check.comparison import Mask, differs, stored
-from trizone.testing.check.model import Ending, Exchange, RecordedRun, SiteVerdict, Trial, at_site, rest_of_call
+from trizone.testing.check.model import (
+    REMAINDERS,
+    Ending,
+    Exchange,
+    RecordedRun,
+    SiteVerdict,
+    Trial,
+    position_of,
+    rest_of_call,
+)
 
 ARGUMENTS = "arguments"
 """Begins the paths of what a function's arguments hold when it ends, which count as a part of its result."""
 BARE_BOOLEAN = "?"
 """The path of a result that is just True."""
 _NUMBERS = re.compile(r"(?:(?:Decimal\()?'?-?[0-9.]+'?\)?\n?)+")
+_TOTAL = re.compile("count|total|sum|size|length", re.IGNORECASE)
 _STATUS = re.compile("status|code", re.IGNORECASE)
 
 
@@ -34,12 +45,18 @@ class Case:
         self.controls = (before, after)
         self.hits = [each for each in run.exchanges if each.fault]
         self.hit = self.hits[0]
-        self.has_failed = run.outcome not in ("passed", "skipped")
+        self.has_failed = run.outcome not in ("passed", "skipped", before.outcome)
+        self.fails_anyway = before.outcome != "passed"
 
     @cached_property
     def has_changed(self) -> bool:
-        """Whether the test's outcome or the stored data has changed."""
-        return self.has_failed or differs(stored(self.run), *map(stored, self.controls))
+        """Whether the test's outcome or the stored data has changed. If it fails anyway, the call's result counts."""
+        return self.has_failed or self.has_other_data or (self.fails_anyway and self.has_other_result)
+
+    @cached_property
+    def has_other_data(self) -> bool:
+        """Whether the application has left other items than in the undisturbed runs."""
+        return differs(stored(self.run), *map(stored, self.controls))
 
     @cached_property
     def mask(self) -> Mask:
@@ -54,10 +71,10 @@ class Case:
         """The request that corresponds to `hit` in each undisturbed run. Empty unless both have one."""
         twins = []
         for run in self.controls:
-            exchanges = at_site(run, self.trial.site)
-            if self.trial.occurrence >= len(exchanges):
+            twin = self.trial.target_in(run)
+            if twin is None:
                 return []
-            twins.append((run, exchanges[self.trial.occurrence]))
+            twins.append((run, twin))
         return twins
 
     def later(self, exchange: Exchange) -> list[Exchange]:
@@ -112,6 +129,46 @@ class Case:
         disturbed, before, after = (each.result.keys() for each in endings)
         return disturbed - before - after - {BARE_BOOLEAN} if before == after else set()
 
+    @cached_property
+    def wrappers(self) -> int:
+        """How many functions, from that of `hit` outwards, have left the fault to their caller, and so are correct."""
+        depths = reversed(range(len(self.run.endings.get(self.hit.origin.request, ()))))
+        passing = sum(1 for _ in takewhile(self._passes_on, depths))
+        return min(passing, self.hit.origin.forwarders) if self.trial.kind == "conflict" else passing
+
+    def _passes_on(self, depth: int) -> bool:
+        """Return whether a function has raised the conflict, or has returned the rest of the page or batch."""
+        if not (endings := self.endings(depth)):
+            return False
+        if self.trial.kind not in ("short-page", "unprocessed"):
+            return self.trial.kind == "conflict" and endings[0].has_raised
+        returned = {path for path in endings[0].result if not path.startswith(ARGUMENTS)}
+        if any(part in REMAINDERS for path in returned for part in path.split(".")):
+            return True
+        return bool(self.run.looked.get(self.hit.origin.request) and returned & self.new_paths(depth))
+
+    def has_longer_result(self) -> bool:
+        """Return whether some text in the call's result has grown, as by a link to the next page."""
+        if not (endings := self.endings()):
+            return False
+        disturbed, before, _ = (each.result for each in endings)
+        return any(len(text) > len(before.get(path, "")) for path, text in disturbed.items())
+
+    def has_more_results(self) -> bool:
+        """Return whether the call has returned all that it usually does, and more members or a higher total."""
+        if not self.has_other_result or self.has_raised:
+            return False
+        disturbed, before, after = (each.result for each in self.endings())
+        if not before or before.keys() - disturbed.keys():
+            return False
+        if any(_STATUS.search(path) and "*" not in path and disturbed[path] != before[path] for path in before):
+            return False
+        if self.has_only_other_numbers():
+            changed = [path for path in before if before[path] == after.get(path) != disturbed[path]]
+            if any(path == "result" or _TOTAL.search(path) for path in changed):
+                return True
+        return sum(map(_members, disturbed.values())) > sum(map(_members, before.values()))
+
     def has_lost_a_flag(self) -> bool:
         """Return whether a part of the call's result, such as "complete", is true only in the undisturbed runs."""
         if not (endings := self.endings()):
@@ -131,14 +188,17 @@ class Case:
             effect = f"did not end, and was stopped after {self.run.seconds:.0f} s."
         elif self.has_failed:
             effect = f"failed: {self.run.failure}"
+        elif self.fails_anyway:
+            difference = "changed the call's result or the data" if self.has_changed else "changed nothing"
+            effect = f"fails without the fault too. The fault {difference}."
         else:
             effect = "passed, but left other data than without the fault." if self.has_changed else "still passed."
         return SiteVerdict(may_confirm and self.has_changed, title, dynamodb, code, effect)
 
 
-def position_of(run: RecordedRun, exchange: Exchange) -> int:
-    """Return the position of this very exchange, and not of an equal one."""
-    return next(position for position, each in enumerate(run.exchanges) if each is exchange)
+def _members(text: str) -> int:
+    """Count the values at one path of a result. The members of a list are lines."""
+    return text.count("\n") + 1
 
 
 def rest_after(run: RecordedRun, exchange: Exchange) -> list[Exchange]:

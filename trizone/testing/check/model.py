@@ -6,10 +6,13 @@ A check finds an application's DynamoDB bugs. It records each test as a `Recorde
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field
+import re
+from dataclasses import dataclass, field, replace
 from typing import Any, Final, Literal, NamedTuple, TypeAlias, get_args
 
-Kind: TypeAlias = Literal["unprocessed", "short-page", "lost-reply", "stale-read", "conflict", "duplicate-batch"]
+Kind: TypeAlias = Literal[
+    "unprocessed", "short-page", "lost-reply", "stale-read", "conflict", "duplicate-batch", "race"
+]
 """A behaviour that DynamoDB shows in production but seldom in tests, and that applications often mishandle."""
 KINDS: Final[tuple[Kind, ...]] = get_args(Kind)
 REMAINDERS: Final = ("UnprocessedItems", "UnprocessedKeys", "LastEvaluatedKey", "NextToken")
@@ -18,9 +21,20 @@ PAGE_REPEATS_MAX: Final = 100
 """How often the same first page is cut. A loop that asks for it so often would never end."""
 Values: TypeAlias = dict[str, str]
 """A nested value as short texts by path, such as {"address.city": "Oslo"}."""
-
-
 CALLERS_MAX: Final = 30
+_TIME: Final = re.compile(r"\d{4}-?\d\d-?\d\d[T _]\d\d|\d\d:\d\d:\d\d|(?<![\d.])1\d{9}")
+
+# Besides the server's ordinary faults, a trial can have one of these.
+ONLY_ITEM: Final = "only-item"
+"""A page of one item gets a key to continue from, and a copy of that item, which shows whether every item counts."""
+STUCK_BATCH: Final = "stuck-batch"
+"""A batch comes back unfinished many times, even if one item is left. A larger batch can do that on AWS."""
+SECOND_CALL: Final = "second-call"
+"""The test's call into the application pauses before a request, while the same call is made again."""
+FAILED_WRITE: Final = "failed-write"
+"""The same, but one write of that second call is refused. The paused call then acts as its retry."""
+RIVAL_WRITE: Final = "rival-write"
+"""Before a request, the server makes a `RivalWrite` to one of its items."""
 
 
 class SourceLine(NamedTuple):
@@ -58,6 +72,10 @@ class Origin:
     """How many of them are known to return the whole reply. Under pytest, a trial finds that out instead."""
     is_unknown: bool = False
     """Whether a hook should have named the caller but has not. The request may be the test's or the application's."""
+    is_parallel: bool = False
+    """Whether the call has handed the request to a task or thread, so that its order among the others may vary."""
+    is_second_call: bool = False
+    """Whether the request belongs to a call that the check has added, in search of a race."""
 
 
 @dataclass(frozen=True, order=True)
@@ -73,6 +91,25 @@ class CallSite:
 
     def __str__(self) -> str:
         return f"{self.file}:{self.line}" if self.file else f"{self.table}:{self.operation}"
+
+
+@dataclass
+class ItemEffect:
+    """What a write has done to one item. `before` or `after` is empty if the item did not exist then."""
+
+    key: str
+    entity: str
+    """The table and the constant beginnings of the key, such as "shop USER#", for single-table designs."""
+    names: list[str]
+    """The item's attributes besides its key, before the write."""
+    before: Values
+    after: Values
+    changes: dict[str, list[str]]
+    """By changed attribute, its new and its old value as DynamoDB JSON. Missing and long values are ""."""
+    assigned: list[str] | None
+    """The attributes that an update names. None means that the write replaces the whole item."""
+    undoes_rival: bool = False
+    """Whether the trial's `RivalWrite` to this item has no effect any more."""
 
 
 @dataclass
@@ -96,6 +133,10 @@ class Exchange:
     """The fault that can make this read stale."""
     limit: int = 0
     is_filtered: bool = False
+    has_whole_key: bool = False
+    """Whether a page's request fixes the table's whole key, or both key attributes of an index."""
+    condition: Literal["", "exists", "other"] = ""
+    """A write's condition: none, only `attribute_exists`, or anything else."""
     start: str = ""
     """The digest of the key from which a page continues."""
     # The rest is known after the reply.
@@ -105,6 +146,8 @@ class Exchange:
     is_condition_failed: bool = False
     rows: int = 0
     """How many items a page has read, before any filter."""
+    found: list[str] = field(default_factory=list)
+    """The keys of the first items that a page has returned."""
     next: str = ""
     """The digest of the key from which the next page would continue, or "" after the last page."""
     left: list[str] = field(default_factory=list)
@@ -113,6 +156,13 @@ class Exchange:
     """The digest of the old attributes that a write has returned."""
     after: dict[str, Values] = field(default_factory=dict)
     """The written items by key, as they are stored now."""
+    effects: list[ItemEffect] = field(default_factory=list)
+    """What a write of the application has done. It is recorded only for the search for races."""
+
+    @property
+    def stack(self) -> tuple[SourceLine, ...]:
+        """The request's line and its callers, innermost first."""
+        return (SourceLine(self.origin.file, self.origin.line, self.origin.function), *self.origin.callers)
 
 
 class Ending(NamedTuple):
@@ -138,11 +188,29 @@ class RecordedRun:
     """By request: whether the code has read the member of the reply that says what remains."""
     endings: dict[str, list[Ending | None]] = field(default_factory=dict)
     """By request: the application's functions that it came from, outermost first. Only pytest records these."""
+    second_call: Literal["", "ended", "blocked"] = ""
+    """Whether a second call has ended while the first was paused, or has had to wait for it, as for a lock."""
+
+
+@dataclass(frozen=True)
+class RivalWrite:
+    """Another client's write: it deletes an item, changes an `attribute`, or adds a member to that attribute."""
+
+    action: Literal["delete", "change", "member"]
+    attribute: str = ""
+    values: tuple[str, ...] = ()
+    """Values that the application has given the attribute, as DynamoDB JSON."""
+    author: str = ""
+    """The line at which the application makes such a write."""
+    test: str = ""
+    """A test that reaches the `author`."""
+    position: int = 0
+    """The item's position among those that the trial's request reads or writes."""
 
 
 @dataclass(frozen=True)
 class Trial:
-    """A rerun of `test` that injects `fault` into a site's request with the number `occurrence`, counted from 0."""
+    """A rerun of `test` that injects `fault` into one request: number `occurrence`, from 0, of those that match."""
 
     test: str
     kind: Kind
@@ -153,6 +221,31 @@ class Trial:
     """For a stale read: the number of the application's write at which the lag begins."""
     repeats: int = 2
     """How often in a row a batch, or its remainder, comes back partly unprocessed."""
+    callers: tuple[SourceLine, ...] = ()
+    digest: str = ""
+    """If set, the request is the first with this content, whatever its number. Parallel requests need that."""
+    tries: int = 1
+    """How many requests in a row get the fault, until it changes one."""
+    rival: RivalWrite | None = None
+    refused: tuple[SourceLine, ...] = ()
+    """For `FAILED_WRITE`: the stack of the write that fails."""
+
+    def matches(self, exchange: Exchange) -> bool:
+        """Return whether the request comes from the trial's site and callers."""
+        origin = exchange.origin
+        return exchange.site == self.site and origin.callers == self.callers and not origin.is_second_call
+
+    def target_in(self, run: RecordedRun) -> Exchange | None:
+        """Return the request of an undisturbed run that the trial would disturb."""
+        matching = [each for each in run.exchanges if self.matches(each)]
+        by_content = [each for each in matching if each.digest == self.digest]
+        return next(iter(by_content or matching[self.occurrence :]), None)
+
+    def aimed_at(self, run: RecordedRun, exchange: Exchange) -> Trial:
+        """Return this trial for another request, which the application has made in the run."""
+        trial = replace(self, site=exchange.site or CallSite(), callers=exchange.origin.callers)
+        earlier = run.exchanges[: position_of(run, exchange)]
+        return replace(trial, occurrence=sum(map(trial.matches, earlier)))
 
 
 class SiteVerdict(NamedTuple):
@@ -166,6 +259,12 @@ class SiteVerdict(NamedTuple):
     """Completes "The code ..."."""
     effect: str
     """Completes "The test ..."."""
+    is_needless_error: bool = False
+    """Whether the caller merely gets an error or a refusal, although its write has succeeded."""
+    advice: str = ""
+    """The key in `advice.ADVICE`, if that is not the trial's kind."""
+    steps: tuple[str, ...] = ()
+    """For a race, the requests of both calls in their order."""
 
 
 class SiteFinding(NamedTuple):
@@ -182,7 +281,30 @@ def exchange_from(members: dict[str, Any]) -> Exchange:
     site = CallSite(**members["site"]) if members["site"] else None
     callers = tuple(SourceLine(*each) for each in members["origin"]["callers"])
     origin = Origin(**members["origin"] | {"callers": callers})
-    return Exchange(**members | {"site": site, "origin": origin})
+    effects = [ItemEffect(**each) for each in members["effects"]]
+    return replace(Exchange(**members), site=site, origin=origin, effects=effects)
+
+
+def is_time(text: str) -> bool:
+    """Return whether a value seems to contain a time, in ISO 8601 or since the epoch."""
+    return bool(_TIME.search(text))
+
+
+def position_of(run: RecordedRun, exchange: Exchange) -> int:
+    """Return the position of this very exchange, and not of an equal one."""
+    return next(position for position, each in enumerate(run.exchanges) if each is exchange)
+
+
+def joint_depth(exchange: Exchange, other: Exchange) -> int:
+    """Return the position in `exchange.stack` of the innermost function that has led to both requests of a call."""
+    depth = len(exchange.stack)
+    for ours, theirs in zip(reversed(exchange.stack), reversed(other.stack), strict=False):
+        if (ours.file, ours.function) != (theirs.file, theirs.function):
+            break
+        depth -= 1
+        if ours.line != theirs.line:
+            break
+    return depth if depth < len(exchange.stack) else 0
 
 
 def at_site(run: RecordedRun, site: CallSite) -> list[Exchange]:

@@ -1,25 +1,45 @@
 """Chooses a few trials for each site and behaviour, has them run, and collects the findings. Pure.
 
-A target is one behaviour of DynamoDB at one call site. A trial reruns one test with a fault that causes that behaviour
-there. It is judged against undisturbed runs of the same test before and after it. The run after it is made only if the
-trial looks suspicious.
+A target is one behaviour of DynamoDB at one call site, and its routes are the stacks that lead there. A trial reruns
+one test with a fault that causes that behaviour. It is judged against undisturbed runs of the same test before and
+after it. The run after it is made only if the trial looks suspicious. Races come last, and `races/` judges them.
 """
 
 from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass, field, replace
+from dataclasses import replace
 from itertools import count, islice
 from typing import Final, NamedTuple, TypeAlias
 
-from trizone.testing.check.candidates import candidates
+from trizone.testing.check.candidates import Candidate, DecidingReads, aimed_by_content, candidates
 from trizone.testing.check.case import Case
-from trizone.testing.check.model import CallSite, Kind, RecordedRun, SiteFinding, Trial
+from trizone.testing.check.model import (
+    ONLY_ITEM,
+    STUCK_BATCH,
+    CallSite,
+    Exchange,
+    Kind,
+    RecordedRun,
+    SiteFinding,
+    Trial,
+)
+from trizone.testing.check.races.experiments import RaceExperiments
+from trizone.testing.check.races.rivals import KnownWrites
+from trizone.testing.check.races.windows import race_candidates
+from trizone.testing.check.targets import CallRoute, CallRoutes, SiteTarget, WaitingTrial, grouped
 from trizone.testing.check.verdicts import judge
 
 KEPT_TRIALS: Final = 6
-"""How many trials are kept for each target. Those beyond `Runner.trials` replace trials that cannot be judged."""
+"""How many trials may start for one target. Those beyond `Runner.trials` replace trials that cannot be judged."""
+CALLER_TRIALS: Final = 2
+"""How many trials each caller of a wrapper gets."""
+STUCK_REPEATS: Final = 12
+"""How often a stuck batch comes back. That outlasts a loop of one attempt and ten retries."""
+MADE_UP: Final = (ONLY_ITEM, STUCK_BATCH)
+"""The faults whose replies stand in for more data than the test has."""
+FAILS_AGAIN: Final = "its tests fail when they run again"
 
 Plan: TypeAlias = Mapping[str, Trial | None]
 """The tests to run, each with its trial, or with None to run it undisturbed."""
@@ -38,27 +58,10 @@ class Runner(NamedTuple):
     runner that sees what the application returns or raises should ask for more than 2."""
 
 
-@dataclass
-class SiteTarget:
-    """One behaviour at one site, and what has become of it. `reason` says why it is not exercised, if it is not."""
-
-    kind: Kind
-    site: CallSite
-    reason: str = ""
-    exercised: int = 0
-    """How many trials have injected their fault."""
-    finding: SiteFinding | None = None
-    waiting: list[tuple[tuple[int, ...], Trial]] = field(default_factory=list)
-    """The trials that are still to run, as pairs of rank and trial. The lowest rank runs first."""
-    is_paused: bool = False
-    """Whether further trials wait, because the next undisturbed run is likely to confirm a finding."""
-
-
 class _Unjudged(NamedTuple):
     """A suspicious trial that still needs the undisturbed run after it."""
 
-    target: SiteTarget
-    trial: Trial
+    waiting: WaitingTrial
     run: RecordedRun
     before: RecordedRun
 
@@ -66,17 +69,22 @@ class _Unjudged(NamedTuple):
 class TrialSearch:
     """The scheduler of a check's reruns.
 
-    Give it each test's first run with `learn`, and then call `run`. `targets` is valid after an interruption too.
+    Give it each test's first run with `learn`, and then call `run`. `routes` is valid after an interruption too. Only
+    pytest shows what the application returns, which is needed for races, for stuck batches and for failing tests.
     """
 
-    def __init__(self) -> None:
-        self.targets: dict[tuple[Kind, CallSite], SiteTarget] = {}
+    def __init__(self, routes: CallRoutes, *, is_pytest: bool) -> None:
+        self.routes = routes
         self.sites: set[CallSite] = set()
         self.reruns = 0
         self.is_finished = False
+        self._is_pytest = is_pytest
+        self._failing: set[str] = set()  # the tests that have failed an assertion in their first run
         self._undisturbed: dict[str, RecordedRun] = {}  # the latest of each test
-        self._offers = Counter[tuple[Kind, CallSite, str]]()  # a target's candidates, by test function and by usage
-        self._deciding: set[tuple[CallSite, str]] = set()  # the reads after which a function writes; see `candidates`
+        self._offers = Counter[tuple[object, ...]]()  # a request line's candidates, by test function and by usage
+        self._started = Counter[tuple[Kind, CallSite]]()  # the trials of each target
+        self._deciding: DecidingReads = {}
+        self._writes = KnownWrites()
         self._order = count()
         self._unjudged: list[_Unjudged] = []
 
@@ -85,91 +93,148 @@ class TrialSearch:
         self.sites.update(each.site for each in run.exchanges if each.site is not None)
         if is_comparable:
             self._undisturbed[test] = run
-        for each in sorted(candidates(test, run, self._deciding), key=lambda each: -each.score):
-            target = self.targets.setdefault((each.kind, each.site), SiteTarget(each.kind, each.site))
-            target.reason = target.reason or each.reason
-            if each.trial is not None:
-                # Rank the trials for variety. A usage is the function that the test calls plus the request's
-                # expression. New usages come first, since the site may be a wrapper whose callers read the reply.
-                # Then new test functions come before further requests or parameters of a known one.
-                family = (each.kind, each.site, test.partition("[")[0])  # the test without its parameters
-                usage = (each.kind, each.site, f"<{each.usage}>")
-                self._offers.update((family, usage))
-                rank = (self._offers[usage] > 1, self._offers[family], -each.score, next(self._order))
-                target.waiting.append((rank, each.trial))
-                target.waiting = sorted(target.waiting)[:KEPT_TRIALS]
+        proposed = list(candidates(test, run, self._deciding))
+        if self._is_pytest:
+            proposed += race_candidates(test, run)
+            self._writes.learn(test, run)
+            if run.outcome == "assertion":
+                self._failing.add(test)
+        for each in sorted(proposed, key=lambda each: -each.score):
+            route = self.routes.route_of(each)
+            if each.trial is None:
+                route.reason = route.reason or each.reason
+            elif not self._is_usual(test, run):
+                route.failure = "no passing test reaches it"
+            else:
+                route.waiting.append(WaitingTrial(self._rank(each, each.trial), each.trial, each.exchange, route))
+                route.waiting = sorted(route.waiting, key=lambda waiting: waiting.rank)[:KEPT_TRIALS]
+
+    def _rank(self, candidate: Candidate, trial: Trial) -> tuple[int, ...]:
+        """Rank a trial for variety. Failing tests and made-up replies are a last resort.
+
+        A usage is the function that the test calls plus the request's expression. New usages come first. Then new test
+        functions come before further requests or parameters of a known one.
+        """
+        is_made_up = trial.fault in MADE_UP
+        is_failing = trial.test in self._failing
+        group = (trial.kind, trial.site, is_made_up, is_failing)
+        family = (*group, trial.test.partition("[")[0])  # the test without its parameters
+        usage = (*group, candidate.exchange.origin.entry, candidate.exchange.expression)
+        self._offers.update((family, usage))
+        variety = (self._offers[usage] > 1, self._offers[family])
+        return (is_made_up, is_failing, *variety, -candidate.score, next(self._order))
+
+    def _is_usual(self, test: str, run: RecordedRun) -> bool:
+        """Return whether an undisturbed run has passed, or has failed an assertion like the test's first run."""
+        return run.outcome == "passed" or (run.outcome == "assertion" and test in self._failing)
 
     def run(self, runner: Runner, on_progress: Callable[[int, int], None]) -> None:
         """Run trials and undisturbed runs until every target is judged. Call `on_progress(done, total)` meanwhile."""
-        total = sum(1 for each in self.targets.values() if each.waiting)
+        total = sum(1 for each in grouped(self.routes.active) if each.waiting)
+        races = [each for each in grouped(self.routes.active) if each.kind == "race" and each.waiting]
         while True:
-            unfinished = [each for each in self.targets.values() if each.waiting and each.exercised < runner.trials]
-            ready = [each for each in unfinished if not each.is_paused]
+            ready = [each for each in grouped(self.routes.active) if self._is_ready(each, runner)]
             if runner.at_once > 1 and all(each.exercised for each in ready):
                 ready = []  # a run of many tests is slow, so start one only if some target has had no trial yet
-            on_progress(total - len(ready), total)
+            on_progress(max(0, total - len(ready) - len(races)), total)
             # When reruns are single tests, confirm a likely finding before starting further trials.
-            judges_first = runner.at_once == 1 and any(each.target.is_paused for each in self._unjudged)
+            judges_first = runner.at_once == 1 and any(each.waiting.route.is_paused for each in self._unjudged)
             chosen = {} if judges_first else _choose(ready, runner)
             if chosen:
                 self._try(chosen, runner)
             elif self._unjudged:
                 self._judge(runner)
             else:
-                self.is_finished = True
-                return
+                break
+        experiments = RaceExperiments(lambda trial: self._rerun(runner, {trial.test: trial})[trial.test], self._writes)
+        while races:
+            experiments.examine(races.pop(0))
+            on_progress(total - len(races), total)
+        for route in self.routes.active:
+            route.waiting = []
+        self.is_finished = True
+
+    def _is_ready(self, target: SiteTarget, runner: Runner) -> bool:
+        """Return whether the target needs another trial now."""
+        if target.kind == "race" or any(each.is_paused for each in target.routes):
+            return False
+        trials = CALLER_TRIALS if all(each.depth for each in target.routes) else runner.trials
+        has_trials_left = target.exercised < trials and self._started[target.kind, target.site] < KEPT_TRIALS
+        return has_trials_left and bool(target.waiting)
 
     def _try(self, chosen: Mapping[str, SiteTarget], runner: Runner) -> None:
         """Run one trial in each chosen test. If some tests have no undisturbed run yet, make only those runs."""
         if unknown := [test for test in chosen if test not in self._undisturbed]:
             self._undisturbed |= self._rerun(runner, dict.fromkeys(unknown))
             return
-        trials = {}
-        for test, target in chosen.items():
-            trials[test] = next(trial for _, trial in target.waiting if trial.test == test)
-        plan = {test: replace(trial, repeats=runner.repeats) for test, trial in trials.items()}
-        plan = {test: trial for test, trial in plan.items() if self._undisturbed[test].outcome == "passed"}
+        trials = {test: next(each for each in chosen[test].waiting if each.trial.test == test) for test in chosen}
+        usable = [test for test in chosen if self._is_usual(test, self._undisturbed[test])]
+        plan = {test: self._prepared(trials[test], runner) for test in usable}
         runs = self._rerun(runner, plan) if plan else {}
-        for test, target in chosen.items():
+        for test, waiting in trials.items():
             if test in plan and test not in runs:
                 continue  # the runner has not finished it, so the trial keeps waiting
-            target.waiting = [(rank, trial) for rank, trial in target.waiting if trial is not trials[test]]
+            target = chosen[test]
+            route = waiting.route
+            route.waiting = [each for each in route.waiting if each is not waiting]
+            self._started[target.kind, target.site] += 1
             if test not in plan:
-                target.reason = "its tests fail when they run again"
-            elif not any(each.fault for each in runs[test].exchanges):
-                is_stale = target.kind == "stale-read"
-                target.reason = "the lag changed no answer" if is_stale else "its requests changed in the rerun"
+                route.failure = FAILS_AGAIN
+            elif any(each.fault for each in runs[test].exchanges):
+                self._look_at(target, waiting._replace(trial=plan[test]), runs[test])
+            elif route.kind == "stale-read":
+                route.failure = "the lag changed no answer"
+            elif plan[test].digest:  # its content varies after all, so try again without that
+                route.waiting.append(waiting._replace(exchange=replace(waiting.exchange, digest="")))
             else:
-                before = self._undisturbed[test]
-                target.exercised += 1
-                case = Case(plan[test], runs[test], before, before)  # provisional: one run serves as both controls
-                likely = judge(case)
-                target.is_paused |= likely is not None and likely.is_confirmed
-                if likely or case.has_changed or (case.has_other_result and target.kind != "stale-read"):
-                    self._unjudged.append(_Unjudged(target, plan[test], runs[test], before))
+                route.failure = "its requests changed in the rerun"
+
+    def _prepared(self, waiting: WaitingTrial, runner: Runner) -> Trial:
+        """Return the trial as it is to run."""
+        trial = aimed_by_content(waiting.trial, waiting.exchange, self._undisturbed[waiting.trial.test])
+        is_stuck = trial.fault == STUCK_BATCH and self._is_pytest
+        return replace(trial, repeats=STUCK_REPEATS if is_stuck else runner.repeats)
+
+    def _look_at(self, target: SiteTarget, waiting: WaitingTrial, run: RecordedRun) -> None:
+        """Judge a trial provisionally, with one run as both controls, and decide what the target needs next."""
+        _, trial, _, route = waiting
+        before = self._undisturbed[trial.test]
+        route.exercised += 1
+        case = Case(trial, run, before, before)
+        likely = judge(case)
+        finds_wrapper = min(case.wrappers, route.depth_max) > route.depth
+        route.is_paused |= finds_wrapper or (likely is not None and likely.is_confirmed)
+        has_effect = case.has_changed or (case.has_other_result and route.kind != "stale-read")
+        if likely or finds_wrapper or (has_effect and trial.fault != ONLY_ITEM):
+            self._unjudged.append(_Unjudged(waiting, run, before))
+        is_followed = any(_continues(case.hit, later) for later in case.later(case.hit))
+        if is_followed and not finds_wrapper:
+            _drop_made_up_trials(target.routes)  # the blamed line has a loop, whoever calls it
+        elif trial.fault in MADE_UP:
+            _drop_made_up_trials([route])
+        if is_followed and trial.fault == "unprocessed" and self._is_pytest and target.exercised == 1:
+            # The code sends the rest again. The next trial shows whether it ever gives up in silence.
+            route.waiting.append(waiting._replace(rank=(), trial=replace(trial, fault=STUCK_BATCH)))
 
     def _judge(self, runner: Runner) -> None:
         """Run the tests of unjudged trials once more, undisturbed, and judge those trials."""
-        paused_first = sorted(self._unjudged, key=lambda each: not each.target.is_paused)
-        tests = dict.fromkeys(each.trial.test for each in paused_first)
+        paused_first = sorted(self._unjudged, key=lambda each: not each.waiting.route.is_paused)
+        tests = dict.fromkeys(each.waiting.trial.test for each in paused_first)
         runs = self._rerun(runner, dict.fromkeys(islice(tests, runner.at_once)))
         self._undisturbed |= runs
-        due = [each for each in self._unjudged if each.trial.test in runs]
-        self._unjudged = [each for each in self._unjudged if each.trial.test not in runs]
-        for target, trial, run, before in due:
+        due = [each for each in self._unjudged if each.waiting.trial.test in runs]
+        self._unjudged = [each for each in self._unjudged if each.waiting.trial.test not in runs]
+        for (_, trial, _, route), run, before in due:
             after = runs[trial.test]
-            target.is_paused = False
-            if after.outcome != "passed":
-                target.exercised -= 1
-                target.reason = "its tests fail when they run again"
+            route.is_paused = False
+            if after.outcome != before.outcome:
+                route.exercised -= 1
+                route.failure = FAILS_AGAIN
                 continue
             case = Case(trial, run, before, after)
-            verdict = judge(case)
-            known = target.finding
-            if verdict and (known is None or (verdict.is_confirmed and not known.verdict.is_confirmed)):
-                target.finding = SiteFinding(trial, case.hit, verdict, run.output)
-            if target.finding and target.finding.verdict.is_confirmed:
-                target.waiting = []
+            self.routes.blame_callers(route, case.wrappers)
+            if verdict := judge(case):
+                route.note(SiteFinding(trial, case.hit, verdict, run.output))
 
     def _rerun(self, runner: Runner, plan: Plan) -> Mapping[str, RecordedRun]:
         runs = runner.run(plan)
@@ -177,12 +242,24 @@ class TrialSearch:
         return runs
 
 
+def _drop_made_up_trials(routes: list[CallRoute]) -> None:
+    for route in routes:
+        route.waiting = [each for each in route.waiting if each.trial.fault not in MADE_UP]
+
+
+def _continues(disturbed: Exchange, later: Exchange) -> bool:
+    """Return whether the later request asks for the next page, or for the rest of the batch."""
+    if disturbed.next:
+        return later.start == disturbed.next
+    return later.operation == disturbed.operation and not set(disturbed.left).isdisjoint(later.keys)
+
+
 def _choose(targets: list[SiteTarget], runner: Runner) -> dict[str, SiteTarget]:
     """Give each target one test, and then a further one, while tests are free and the runner takes more."""
     chosen: dict[str, SiteTarget] = {}
     for turn in range(runner.trials):
         for target in targets:
-            free = [trial.test for _, trial in target.waiting if trial.test not in chosen]
+            free = [each.trial.test for each in target.waiting if each.trial.test not in chosen]
             if free and len(chosen) < runner.at_once and target.exercised + turn < runner.trials:
                 chosen[free[0]] = target
     return chosen

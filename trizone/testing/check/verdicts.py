@@ -17,14 +17,17 @@ no bug. Where those cannot be seen, as without a hook in the tested process, a d
 from __future__ import annotations
 
 import re
+from collections import Counter
 from collections.abc import Callable, Mapping
 from typing import Final
 
-from trizone.testing.check.case import Case, position_of, rest_after
+from trizone.testing.check.case import Case, rest_after
 from trizone.testing.check.comparison import Mask, differs, stored, written
 from trizone.testing.check.model import (
+    ONLY_ITEM,
     PAGE_REPEATS_MAX,
     REMAINDERS,
+    STUCK_BATCH,
     CallSite,
     Exchange,
     Kind,
@@ -32,15 +35,20 @@ from trizone.testing.check.model import (
     SiteVerdict,
     Values,
     at_site,
+    position_of,
 )
 
 RETRY_WITHIN: Final = 3
 """Where calls are unknown: how many requests after a conflict may be its retry, which may first read again."""
+_MAY_BE_PASSED_ON: Final = " It may have passed the rest to its caller."
+_REVISION: Final = re.compile(r"(?:^|_)(?:rev|revision|version)(?:_?(?:number|no))?$", re.IGNORECASE)
 _CONFLICT_ERROR: Final = re.compile("TransactionCancel|TransactionConflict|Transaction cancelled")
 
 
 def judge(case: Case) -> SiteVerdict | None:
     """Return what the trial has shown, or None if the code has handled the behaviour."""
+    if case.trial.fault == ONLY_ITEM:
+        return _only_item(case)
     verdict = _RULES[case.trial.kind](case)
     if verdict is None and case.run.outcome == "stopped":
         dynamodb = f"answered {_request(case.hit)} as the fault {case.hit.fault} does."
@@ -57,6 +65,9 @@ def _unprocessed(case: Case) -> SiteVerdict | None:
     hit = case.hit
     last = case.hits[-1]
     dynamodb = f"left {len(hit.left)} of the {len(hit.keys)} items of {_request(hit)} unprocessed."
+    if case.trial.fault == STUCK_BATCH:
+        times = "once" if last is hit else f"{len(case.hits)} times in a row"
+        dynamodb = f"left items of {_request(hit)} unprocessed {times}, as it can with a full batch."
     left = {key for each in case.hits for key in each.left}
     lost = set(left)
     is_next = True  # while the application has only written since a batch write, or only read since a batch read
@@ -68,6 +79,8 @@ def _unprocessed(case: Case) -> SiteVerdict | None:
         is_same_call = bool(case.run.endings) and each.origin.call == hit.origin.call
         if is_alike and (is_next or is_rest or is_same_call) and not each.error:
             lost -= set(each.keys) - set(each.left)
+    if not lost and case.trial.fault == STUCK_BATCH:
+        return None
     if not lost:
         return _after_following(case, "a batch in parts gives another result", dynamodb)
     code = "never sent them again." if last is hit else f"sent them again, but gave up on {len(lost)} in silence."
@@ -96,11 +109,40 @@ def _short_page(case: Case) -> SiteVerdict | None:
     return _dropped(case, last, title, dynamodb, code)
 
 
+def _only_item(case: Case) -> SiteVerdict | None:
+    """Judge code whose test has one item. It needs the later pages if it has also used the copy of that item."""
+    hit = case.hit
+    if not case.twins or any(each.start == hit.next for each in case.later(hit)) or case.run.outcome == "stopped":
+        return None
+    dynamodb = f"ended a page of {_request(hit)} with a key to continue from."
+    verdict = _dropped(case, hit, "later pages are never read", dynamodb, "never used that key.")
+    if verdict is None:
+        return None
+    is_clear = not verdict.code.endswith(_MAY_BE_PASSED_ON)
+    effect = "has only one item here. With a copy of it on the page, "
+    if _items_after(case.run, hit) > max(_items_after(*twin) for twin in case.twins):
+        return verdict._replace(is_confirmed=is_clear, effect=effect + "the code went on to handle both.")
+    if case.has_more_results():
+        return verdict._replace(is_confirmed=is_clear, effect=effect + "the call's result included both.")
+    if case.run.outcome == "assertion" and not case.endings():
+        return verdict._replace(is_confirmed=False, effect=effect + f"it failed: {case.run.failure}")
+    return None
+
+
+def _items_after(run: RecordedRun, exchange: Exchange) -> int:
+    """Count the items in the later requests of the same call, without each site's first, so that only loops count."""
+    counts = Counter[CallSite | None]()
+    for each in rest_after(run, exchange):
+        counts[each.site] += len(each.keys)
+    return sum(count - 1 for count in counts.values())
+
+
 def _after_following(case: Case, title: str, dynamodb: str) -> SiteVerdict | None:
     """Judge code that has asked for everything. Tests may count requests, so only other data confirms a bug."""
     if not case.has_changed or case.has_raised or case.new_paths() or not _is_followed_in_call(case):
         return None
-    return case.verdict(title, dynamodb, "asked for the rest as well.", may_confirm=not case.has_failed)
+    may_confirm = case.has_other_data and not case.has_failed
+    return case.verdict(title, dynamodb, "asked for the rest as well.", may_confirm=may_confirm)
 
 
 def _is_followed_in_call(case: Case) -> bool:
@@ -132,7 +174,9 @@ def _dropped(case: Case, last: Exchange, title: str, dynamodb: str, code: str) -
     # Decide whether the remainder may still have reached the caller, which leaves the finding unconfirmed.
     if case.endings():
         depths = range(1, len(case.run.endings[hit.origin.request]))
-        is_unclear = any(map(case.new_paths, depths))  # an inner function has returned the rest
+        # A function outside the wrappers may have kept the rest, or a wrapper's key may be part of a text.
+        outside_wrappers = range(1, depths.stop - case.wrappers)
+        is_unclear = any(map(case.new_paths, outside_wrappers)) or (case.wrappers > 0 and case.has_longer_result())
         inner = filter(None, map(case.endings, depths))
         if case.has_other_result and any(
             disturbed.has_raised and not before.has_raised for disturbed, before, _ in inner
@@ -147,7 +191,7 @@ def _dropped(case: Case, last: Exchange, title: str, dynamodb: str, code: str) -
     if is_unclear and not case.has_changed:
         return None
     if is_unclear:
-        code += " It may have passed the rest to its caller."
+        code += _MAY_BE_PASSED_ON
     return case.verdict(title, dynamodb, code, may_confirm=not is_unclear)
 
 
@@ -169,16 +213,32 @@ def _lost_reply(case: Case) -> SiteVerdict | None:
     if retry.after and retry.after != hit.after and (retry.digest == hit.digest or case.has_changed):
         key = next(key for key, item in retry.after.items() if item != hit.after.get(key))
         code = f"sent it again, and {_change(hit.after.get(key, {}), retry.after[key])}."
-        return case.verdict("a write is applied twice", dynamodb, code)
+        is_harmless = not case.has_failed and _only_skips_a_revision(hit, retry)
+        return case.verdict("a write is applied twice", dynamodb, code, may_confirm=not is_harmless)
     if not (case.has_changed or case.has_other_result):
         return None
     if retry.is_condition_failed:
         code = "sent it again, and took the failure of its own condition for somebody else's write."
-        return case.verdict("a write that has succeeded is treated as failed", dynamodb, code)
+        verdict = case.verdict("a write that has succeeded is treated as failed", dynamodb, code)
+        return verdict._replace(is_needless_error=_is_needless_error(case, retry))
     if retry.old_item != hit.old_item and not retry.error:
         code = "sent it again, and relied on the old item in that reply, which the first attempt had replaced."
         return case.verdict("a retried write returns its own effect", dynamodb, code)
     return None
+
+
+def _only_skips_a_revision(write: Exchange, retry: Exchange) -> bool:
+    """Return whether the retry has changed nothing but a revision number, which need only grow."""
+    changed = (item.items() ^ write.after.get(key, {}).items() for key, item in retry.after.items())
+    return all(_REVISION.search(path) for pairs in changed for path, _ in pairs)
+
+
+def _is_needless_error(case: Case, retry: Exchange) -> bool:
+    """Return whether the call has made its usual writes and no others, so that only its answer is wrong."""
+    actual = len(written(rest_after(case.run, retry)))
+    if not case.hit.origin.call:
+        return case.has_failed and not actual
+    return all(len(written(rest_after(*twin))) == actual for twin in case.twins)
 
 
 def _change(first: Values, second: Values) -> str:
@@ -201,18 +261,22 @@ def _stale_read(case: Case) -> SiteVerdict | None:
     expected = mask.bag(before)  # a multiset of the written items, without values that vary between runs
     actual = mask.bag(written(rest))
     is_comparable = expected == mask.bag(after)
+    advice = "deciding-read" if expected or actual else ""
     if is_comparable and actual - expected:
-        return case.verdict("a write relies on a stale read", dynamodb, "went on to write what it otherwise does not.")
+        code = "went on to write what it otherwise does not."
+        return case.verdict("a write relies on a stale read", dynamodb, code)._replace(advice=advice)
     if any(each.is_condition_failed for each in rest):
         return None  # a condition has caught it
     writes = [each for each in run.exchanges[: position_of(run, hit)] if each.writes and each.site is not None]
     is_same_call = hit.origin.call != "" and writes[case.trial.hidden_write].origin.call == hit.origin.call
     if is_same_call or not hit.origin.call:
         code = "relied on seeing that write."
-        return case.verdict("a read misses the write before it", dynamodb, code, may_confirm=is_same_call)
+        verdict = case.verdict("a read misses the write before it", dynamodb, code, may_confirm=is_same_call)
+        return verdict._replace(advice=advice)
     if is_comparable and expected - actual and not (case.has_raised or case.has_other_result):
         code = "left out a write, and did not tell its caller."
-        return case.verdict("a stale read skips a write", dynamodb, code, may_confirm=bool(case.endings()))
+        verdict = case.verdict("a stale read skips a write", dynamodb, code, may_confirm=bool(case.endings()))
+        return verdict._replace(advice=advice)
     return None
 
 

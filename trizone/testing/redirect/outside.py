@@ -36,6 +36,7 @@ PORTABLE: Final = (
     "trizone.testing.check",
     "trizone.testing.check.*",
     "trizone.testing.check.plugin.*",
+    "trizone.testing.check.races.*",
     "trizone.testing.redirect",
     "trizone.testing.redirect.*",
     "trizone.toolkit",

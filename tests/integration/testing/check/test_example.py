@@ -11,9 +11,9 @@ from trizone.testing.check.model import KINDS
 EXAMPLE = ROOT / "examples/ticket_shop"
 
 
-def test_the_example_has_one_bug_of_each_kind_and_the_readme_shows_real_output(tmp_path):
+def test_the_example_has_a_bug_of_each_kind_and_the_readme_shows_real_output(tmp_path):
     checked = check(tmp_path, project=EXAMPLE)
-    assert sorted(kind for _, _, kind in checked.findings()) == sorted(KINDS), checked.output
+    assert sorted(kind for _, _, kind in checked.findings()) == sorted((*KINDS, "race")), checked.output
     assert (checked.code, checked.findings(confirmed=False)) == (1, set())
     for page in ("README.md", "docs/using/check.md"):
         shown = (ROOT / page).read_text().partition("$ pytest --trizone-check\n...\n")[2].partition("```")[0]
@@ -39,7 +39,7 @@ def test_findings_are_repeated_and_accepted(tmp_path):
     (tmp_path / "tickets.py").write_text(source)
     later = check(tmp_path, "--trizone-baseline=known.json", project=None)
     assert {each["kind"] for each in later.report["accepted"]} == {"lost-reply", "unprocessed", "short-page"}
-    assert {kind for _, _, kind in later.findings()} == {"stale-read", "conflict", "duplicate-batch"}
+    assert {kind for _, _, kind in later.findings()} == {"stale-read", "conflict", "duplicate-batch", "race"}
 
     (tmp_path / "report.json").rename(tmp_path / "known.json")
     last = check(tmp_path, "--trizone-baseline=known.json", project=None)

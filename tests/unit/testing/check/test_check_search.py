@@ -119,20 +119,25 @@ def test_a_selection_that_matches_nothing_fails(tmp_path):
     assert checked(tmp_path, once, twice, only=("app.py:4",))[1]
 
 
-def test_an_interruption_keeps_the_findings_so_far_and_the_older_report(tmp_path):
+@pytest.mark.parametrize("is_baseline", [False, True])
+def test_an_interruption_writes_the_findings_so_far_but_never_over_the_baseline(tmp_path, is_baseline):
     def rerun(plan):
         if "slow" in plan:
             raise KeyboardInterrupt
         return {"test": twice() if plan["test"] else once()}
 
-    (file := tmp_path / "report.json").write_text("older")
-    session, other = CheckSession(CheckOptions(tmp_path, file)), once()
+    (file := tmp_path / "report.json").write_text(older := '{"findings": []}')
+    session, other = CheckSession(CheckOptions(tmp_path, file, file if is_baseline else None)), once()
     other.exchanges[0].site = CallSite("other.py", 1)
     session.search.learn("test", once(), is_comparable=True)
     session.search.learn("slow", other, is_comparable=True)
     with pytest.raises(KeyboardInterrupt):
         session.run(Runner(rerun, 1, 3, 2), lambda *_: None)
-    assert ("1 confirmed" in "".join(session.finish(str)[0]), file.read_text()) == (True, "older")
+    assert "1 confirmed" in "".join(session.finish(str)[0])
+    assert (file.read_text() == older) == is_baseline
+    report = json.loads((tmp_path / "report.partial.json" if is_baseline else file).read_text())
+    assert (report["complete"], len(report["findings"])) == (False, 1)
+    assert [each["reason"] for each in report["not_exercised"]] == ["the check was interrupted"]
 
 
 def test_texts_from_the_application_cannot_steer_the_terminal(tmp_path):

@@ -16,11 +16,14 @@ from pathlib import Path
 from types import CodeType, FrameType
 from typing import Final, Literal, NamedTuple
 
+from trizone.testing.check.model import CALLERS_MAX, SourceLine
+
 TEST_FOLDERS: Final = frozenset(("test", "tests", "testing", "__tests__"))
 _TEST_FILE: Final = re.compile(r"(test_.*|.*_tests?|tests?|conftest)\.py")
 _TEARDOWNS: Final = ("tearDown", "asyncTearDown")
 """unittest runs these as a part of the test."""
 _INSTALLED: Final = frozenset(("site-packages", "dist-packages"))
+_CLIENT_LIBRARIES: Final = frozenset(("aioboto3", "aiobotocore", "aws_xray_sdk", "boto3", "botocore", "pynamodb"))
 _OWN_FOLDER: Final = str(Path(__file__).parents[3]) + os.sep
 _STANDARD_LIBRARY: Final = sysconfig.get_path("stdlib") + os.sep
 
@@ -103,10 +106,25 @@ class CallSites:
             path = source
         elif filename.startswith(("<", _OWN_FOLDER, _STANDARD_LIBRARY)) or path.suffix != ".py":
             return SourceFile("library")
+        if self._is_vendored(path):
+            return SourceFile("library")
         name = os.path.relpath(path, self._root)
         folders = (self._root.name, *Path(name).parts[:-1]) if path.is_relative_to(self._root) else Path(name).parts
         is_test = str(path) in self.test_files or _TEST_FILE.fullmatch(path.name) or TEST_FOLDERS.intersection(folders)
         return SourceFile("test" if is_test else "application", name)
+
+    def _is_vendored(self, path: Path) -> bool:
+        """Return whether the file belongs to a client library that a build has installed beside the application."""
+        if not path.is_relative_to(self._root):
+            return False
+        packages = (each for each in path.parents if each.name in _CLIENT_LIBRARIES)
+        return any(any(each.parent.glob(f"{each.name}-*-info")) for each in packages)
+
+
+def stack_of(callers: list[CallerFrame]) -> tuple[SourceLine, ...]:
+    """Return the lines of these frames, innermost first, as far as an `Origin` has room for them."""
+    innermost = callers[::-1][: CALLERS_MAX + 1]
+    return tuple(SourceLine(each.file, each.line, qualified_name(each.frame.f_code)) for each in innermost)
 
 
 def qualified_name(code: CodeType) -> str:

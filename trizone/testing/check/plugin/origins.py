@@ -11,19 +11,23 @@ from __future__ import annotations
 
 import inspect
 import sys
-from collections.abc import Awaitable, Callable, Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from contextvars import ContextVar
 from copy import deepcopy
 from functools import partial
 from itertools import count
 from json import dumps
+from threading import current_thread, main_thread
 from types import FrameType
 from typing import Any, Final, Literal, TypeAlias
 
-from trizone.testing.check.model import REMAINDERS, Ending, Origin, Trial
-from trizone.testing.check.plugin.call_sites import CallerFrame, CallSites, qualified_name
+from trizone.testing.check.model import FAILED_WRITE, REMAINDERS, SECOND_CALL, Ending, Origin, Trial
+from trizone.testing.check.plugin.arguments import forwarders
+from trizone.testing.check.plugin.backoff import ShortBackoff
+from trizone.testing.check.plugin.call_sites import CallerFrame, CallSites, qualified_name, stack_of
 from trizone.testing.check.plugin.results import ReturnWatch, WatchedReply
+from trizone.testing.check.plugin.second_call import IN_SECOND_CALL, SecondCall, is_awaited
 from trizone.testing.redirect.patches import Patches
 
 TRIGGER_MODULE: Final = "trizone.testing.handlers.thread_sink"
@@ -32,6 +36,8 @@ _STARTED_BY: Final = ContextVar[tuple[CallerFrame, ...]]("trizone_started_by", d
 """The application's frames that have started this task, or given this work to a thread."""
 _REQUEST: Final = ContextVar("trizone_request", default="")
 """The id of the application's request that botocore is making in this context during a rerun, or ""."""
+_PARAMETERS: Final = ContextVar[Any]("trizone_parameters", default=None)
+"""The parameters of the latest call of botocore in this context, as the application has passed them."""
 
 
 class Origins:
@@ -42,15 +48,19 @@ class Origins:
 
     def __init__(self, sites: CallSites, patches: Patches) -> None:
         self.is_paused = True
+        self.second_call: SecondCall | None = None
+        """The latest run's second call into the application, if its trial has one."""
         self._sites = sites
+        self._backoff = ShortBackoff(self._is_retrying)
+        self._retrying: FrameType | None = None  # the outermost frame of a call whose batch was left unprocessed
         self._numbers = count()
         self._calls: dict[FrameType, str] = {}  # the id of each call into the application, by its outermost frame
         self._stacks: dict[str, list[FrameType]] = {}  # by request id: the application's frames
         self._looked: dict[str, bool] = {}  # by request id: whether the remainder was read
         self._returns: ReturnWatch | None = None  # only during a rerun
         self._repeats: Trial | None = None  # the trial that still has to call a handler twice
-        for module, client in (("botocore.client", "BaseClient"), ("aiobotocore.client", "AioBaseClient")):
-            patches.wrap(module, f"{client}._make_api_call", self._call_api)
+        patches.wrap("botocore.client", "BaseClient._make_api_call", self._call_api)
+        patches.wrap("aiobotocore.client", "AioBaseClient._make_api_call", self._await_api)
         patches.wrap("concurrent.futures.thread", "ThreadPoolExecutor.submit", self._submit)
         patches.wrap("asyncio.base_events", "BaseEventLoop.create_task", self._create_task)
 
@@ -59,6 +69,7 @@ class Origins:
         self.is_paused = False
         self._returns = ReturnWatch() if is_rerun else None
         self._repeats = trial if trial and trial.kind == "duplicate-batch" else None
+        self.second_call = SecondCall(trial) if trial and trial.fault in (SECOND_CALL, FAILED_WRITE) else None
 
     def end(self) -> tuple[dict[str, bool], dict[str, list[Ending | None]]]:
         """Stop labelling, and return two maps by request id.
@@ -66,6 +77,10 @@ class Origins:
         The first says whether the reply's remainder was read. The second has what each of the application's functions
         on the request's stack returned or raised, outermost first, or None where that is unknown.
         """
+        if self.second_call is not None:
+            self.second_call.close()
+        self._backoff.end()
+        self._retrying = None
         known = self._returns.endings if self._returns else {}
         looked = self._looked
         endings = {request: list(map(known.get, frames)) for request, frames in self._stacks.items()}
@@ -97,19 +112,25 @@ class Origins:
         _REQUEST.set("")
         if callers := self._callers():
             outermost = callers[0]
-            innermost = callers[-1]
+            innermost, *outer = stack_of(callers)
+            parameters = _PARAMETERS.get()
+            frames = [each.frame for each in reversed(callers)]
             request = str(next(self._numbers))
             call = self._calls.setdefault(outermost.frame, request)
             trigger = self._trigger(callers)
             origin = Origin(
                 file=innermost.file,
                 line=innermost.line,
-                function=qualified_name(innermost.frame.f_code),
+                function=innermost.function,
                 call=call,
                 entry=f"{outermost.file}:{qualified_name(outermost.frame.f_code)}",
                 request=request,
                 trigger=trigger,
                 port=port,
+                callers=tuple(outer),
+                forwarders=forwarders(frames, parameters) if isinstance(parameters, dict) else 0,
+                is_parallel=bool(_STARTED_BY.get()) or current_thread() is not main_thread(),
+                is_second_call=self.second_call is not None and outermost.frame in self.second_call.frames,
             )
             if self._returns is not None:
                 self._stacks[request] = [each.frame for each in callers]
@@ -123,7 +144,11 @@ class Origins:
         callers, is_complete = self._sites.callers(sys._getframe())
         if callers and self._returns is not None:
             self._returns.watch([each.frame for each in callers])
-        return callers if is_complete else [*_STARTED_BY.get(), *callers]
+        if not is_complete:
+            callers = [*_STARTED_BY.get(), *callers]
+        if callers and (second_call := IN_SECOND_CALL.get()):
+            second_call.frames.add(callers[0].frame)
+        return callers
 
     def _create_task(self, original: _Method, *arguments: Any, **keywords: Any) -> Any:
         return _started_by(self._callers(), original, *arguments, **keywords)
@@ -136,20 +161,50 @@ class Origins:
             work = partial(work.func, _started_by, callers, *work.args, **work.keywords)  # as from asyncio.to_thread
         return original(executor, partial(_started_by, callers, work), *arguments, **keywords)
 
-    def _call_api(self, original: _Method, client: Any, *arguments: Any, **keywords: Any) -> Any:
-        if self._returns is None:
-            return original(client, *arguments, **keywords)
+    def _call_api(self, original: _Method, client: Any, operation_name: str, api_params: Any) -> Any:
+        """Make a call of botocore, after the trial's second call if that is due."""
+        if due := self._due_call(client, operation_name):
+            second_call, call = due
+            second_call.run_in_thread(call)
+        _PARAMETERS.set(api_params)
         _REQUEST.set("")
-        reply = original(client, *arguments, **keywords)
-        return self._awaited(reply) if inspect.iscoroutine(reply) else self._watched(reply)
+        return self._watched(original(client, operation_name, api_params))
 
-    async def _awaited(self, reply: Awaitable[Any]) -> Any:
-        return self._watched(await reply)
+    async def _await_api(self, original: _Method, client: Any, operation_name: str, api_params: Any) -> Any:
+        """Make a call of aiobotocore, after the trial's second call if that is due."""
+        if due := self._due_call(client, operation_name):
+            second_call, call = due
+            if is_awaited(self._callers()):
+                await second_call.run_in_task(call)
+            else:
+                second_call.run_in_thread(call)
+        _PARAMETERS.set(api_params)
+        _REQUEST.set("")
+        return self._watched(await original(client, operation_name, api_params))
+
+    def _due_call(self, client: Any, operation: str) -> tuple[SecondCall, _Method] | None:
+        """Return the trial's second call with the function that makes it, if it is to run before this request."""
+        second_call = IN_SECOND_CALL.get() or self.second_call
+        if second_call is None or not (callers := self._callers()):
+            return None
+        call = second_call.before_request(client, operation, callers)
+        return (second_call, partial(_as_new_call, call)) if call else None
+
+    def _is_retrying(self) -> bool:
+        return any(each.frame is self._retrying for each in self._callers())
 
     def _watched(self, reply: Any) -> Any:
         """Wrap a reply that has a remainder, so that reading the remainder is recorded."""
         request = _REQUEST.get()
-        if not (request and type(reply) is dict and any(map(reply.get, REMAINDERS))):
+        if not (request in self._stacks and type(reply) is dict):
+            return reply
+        frames = self._stacks[request]
+        if reply.get("UnprocessedItems") or reply.get("UnprocessedKeys"):
+            self._retrying = frames[0]
+            self._backoff.begin(frames)
+        elif not _STARTED_BY.get():  # otherwise a parallel batch may still be unfinished
+            self._retrying = None
+        if not any(map(reply.get, REMAINDERS)):
             return reply
         watched = WatchedReply(reply)
         self._looked[request] = False
@@ -195,6 +250,12 @@ def _started_by(callers: list[CallerFrame], work: _Method, /, *arguments: Any, *
         return work(*arguments, **keywords)
     finally:
         _STARTED_BY.reset(token)
+
+
+def _as_new_call(call: _Method) -> Any:
+    """Make a call in a new thread or task, without counting the frames that have started it as its callers."""
+    _STARTED_BY.set(())
+    return call()
 
 
 def _frames_from(frame: FrameType | None) -> Iterator[FrameType]:

@@ -13,7 +13,7 @@ import os
 import re
 import shlex
 from collections.abc import Generator, Iterator, Sequence
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack, contextmanager, nullcontext
 from dataclasses import asdict
 from pathlib import Path
 from typing import Any, Final
@@ -24,7 +24,7 @@ from _pytest.runner import runtestprotocol
 from trizone.testing.check.model import RecordedRun, Trial, exchange_from
 from trizone.testing.check.plugin.call_sites import CallSites
 from trizone.testing.check.plugin.origins import Origins
-from trizone.testing.check.plugin.watchdog import Watchdog
+from trizone.testing.check.plugin.watchdog import Watchdog, interrupting_on_termination
 from trizone.testing.check.report import selector
 from trizone.testing.check.search import Plan, Runner
 from trizone.testing.check.session import CheckOptions, CheckSession
@@ -49,20 +49,34 @@ _SILENCED: Final = ("pytest_runtest_logreport", "pytest_exception_interact")
 
 
 def register_check(
-    config: pytest.Config, run: SuiteRun, report: str = "", baseline: str = "", only: Sequence[str] = ()
+    config: pytest.Config,
+    run: SuiteRun,
+    *,
+    report: str = "",
+    baseline: str = "",
+    only: Sequence[str] = (),
+    sarif: str = "",
+    fail_on_race: bool = False,
 ) -> None:
     """Add the check to this run of pytest. Raises pytest.UsageError for a bad option."""
     root = config.invocation_params.dir
-    for option, file in (("report", report), ("baseline", baseline)):
+    for option, file in (("report", report), ("baseline", baseline), ("sarif", sarif)):
         if file in config.invocation_params.args and _has_lost_its_configuration(config, root / file):
             raise pytest.UsageError(
                 f"pytest has taken {file} for a test, and so has not read this project's configuration. "
                 f"Write --trizone-{option}={file}, with the equals sign."
             )
-    report_path = root / report if report else None
-    baseline_path = root / baseline if baseline else None
+    options = CheckOptions(
+        root,
+        report=root / report if report else None,
+        baseline=root / baseline if baseline else None,
+        only=tuple(only),
+        sarif=root / sarif if sarif else None,
+        fails_on_race=fail_on_race,
+        is_pytest=True,
+    )
     try:
-        session = CheckSession(CheckOptions(root, report_path, baseline_path, tuple(only)))
+        session = CheckSession(options)
     except ValueError as error:
         raise pytest.UsageError(str(error)) from None
     config.pluginmanager.register(CheckPlugin(run, session), "trizone-check")
@@ -108,16 +122,25 @@ class CheckPlugin:
         """Check the sites after the suite has run, and after coverage tools have finished."""
         self._sites.test_files = {str(item.path) for item in session.items}
         self._run.process.call("begin_check")
-        outcome = yield
-        if outcome.excinfo is not None or session.config.option.collectonly:
-            self._lines = [ENDED_EARLY] if outcome.excinfo is not None else []
+        with interrupting_on_termination():
+            outcome = yield
+        if outcome.excinfo is not None:
+            if outcome.excinfo[0] is KeyboardInterrupt:
+                self._session.finish(self._command)  # or an older report would pass for this run's
+            self._lines = [ENDED_EARLY]
             return
+        if session.config.option.collectonly:
+            return
+        traceback_style = session.config.option.tbstyle
+        if not self._session.options.only:
+            session.config.option.tbstyle = "native"  # nobody sees the tracebacks, and pytest's own take long
         try:
-            with _silenced(session.config, self._reports):
+            with interrupting_on_termination(), _silenced(session.config, self._reports):
                 runner = Runner(self._rerun, at_once=1, trials=TRIALS, repeats=REPEATS)
                 self._session.run(runner, _ProgressLine(session.config))
         except KeyboardInterrupt as interruption:
             outcome.force_exception(interruption)
+        session.config.option.tbstyle = traceback_style
         self._lines, has_failed = self._session.finish(self._command)
         if not self._session.search.sites:
             self._lines.append(NO_SITES)
@@ -127,10 +150,11 @@ class CheckPlugin:
     @pytest.hookimpl(hookwrapper=True)
     def pytest_runtest_protocol(self, item: pytest.Item) -> Generator[None, Any, None]:
         """Learn a test's sites, unless it sets its own faults and so expects to see just those."""
-        self._begin(None, is_rerun=False)
+        has_own_faults = "trizone_faults" in getattr(item, "fixturenames", ())
+        self._begin(None, is_rerun=False, reads_effects=not has_own_faults)
         yield
         run = self._end()
-        if "trizone_faults" not in getattr(item, "fixturenames", ()):
+        if not has_own_faults:
             self._items[item.nodeid] = item, run.seconds
             self._session.search.learn(item.nodeid, run, is_comparable=False)
 
@@ -144,8 +168,9 @@ class CheckPlugin:
 
     @pytest.hookimpl(hookwrapper=True, trylast=True)
     def pytest_runtest_call(self) -> Generator[None, Any, None]:
-        """Limit the time of a rerun."""
-        with self._limited():
+        """Limit the time of a rerun, and prepare its second call if it has one."""
+        second_call = self._origins.second_call
+        with second_call.capturing() if second_call else nullcontext(), self._limited():
             yield
 
     @pytest.hookimpl(hookwrapper=True, trylast=True)
@@ -181,8 +206,7 @@ class CheckPlugin:
             terminalreporter.section("Trizone check")
         for line in self._lines:
             terminalreporter.write_line(line, red=": confirmed: " in line, yellow=": possible: " in line)
-        found = (each.finding for each in self._session.search.targets.values())
-        if confirmed := [each for each in found if each and each.verdict.is_confirmed]:
+        if confirmed := self._session.report(self._command).confirmed:
             terminalreporter._add_stats("confirmed by Trizone", confirmed)  # or the last line would say only "passed"
 
     def _limited(self, at_least_s: float = 0.0) -> Any:
@@ -194,18 +218,23 @@ class CheckPlugin:
         ((test, trial),) = plan.items()
         item, self._usual_s = self._items[test]
         self._run.tables.reset("check")
-        self._begin(trial, is_rerun=True)
+        self._begin(trial, is_rerun=True, reads_effects=trial is not None and trial.kind == "race")
         # pytest 8.2.2 sets a TestCase's cached instance to None, and makes another only if the attribute is missing.
         if vars(item).get("_instance", item) is None:
             delattr(item, "_instance")
         runtestprotocol(item, nextitem=None)
         return {test: self._end()}
 
-    def _begin(self, trial: Trial | None, *, is_rerun: bool) -> None:
+    def _begin(self, trial: Trial | None, *, is_rerun: bool, reads_effects: bool) -> None:
         self._reports.clear()
         self._error = None
         self._watchdog.has_fired = False
-        self._run.process.call("begin_recording", trial=asdict(trial) if trial else None, reads_items=is_rerun)
+        self._run.process.call(
+            "begin_recording",
+            trial=asdict(trial) if trial else None,
+            reads_items=is_rerun and not reads_effects,
+            reads_effects=reads_effects,
+        )
         self._origins.begin(trial, is_rerun=is_rerun)
 
     def _end(self) -> RecordedRun:
@@ -215,6 +244,7 @@ class CheckPlugin:
         run = RecordedRun(exchanges, "passed", seconds=sum(each.duration for each in self._reports))
         run.looked = looked
         run.endings = endings
+        run.second_call = self._origins.second_call.state if self._origins.second_call else ""
         error = self._error
         if failed := next((each for each in self._reports if each.failed), None):
             if isinstance(error, AssertionError) or not isinstance(error, Exception):
@@ -233,11 +263,14 @@ class CheckPlugin:
 
     def _command(self, trial: Trial) -> str:
         """Return the command line that repeats the trial."""
-        _, separator, name = trial.test.partition("::")
-        test = os.path.relpath(self._items[trial.test][0].path, self._session.options.root) + separator + name
+        rivals_test = trial.rival.test if trial.rival else ""
+        tests = []
+        for test in dict.fromkeys(filter(None, (trial.test, rivals_test))):
+            _, separator, name = test.partition("::")
+            tests.append(os.path.relpath(self._items[test][0].path, self._session.options.root) + separator + name)
         # `outside` is set if the project has not installed Trizone, so that plain pytest would lack the plugin.
         launcher = ("trizone", "run", "--pytest", "--") if self._run.process.outside else ()
-        return shlex.join((*launcher, "pytest", "--trizone-check", f"--trizone-only={selector(trial)}", test))
+        return shlex.join((*launcher, "pytest", "--trizone-check", f"--trizone-only={selector(trial)}", *tests))
 
 
 @contextmanager

@@ -1,4 +1,4 @@
-"""Stops a test that does not end when `pytest --trizone-check` reruns it with a fault."""
+"""Stops a test that does not end when `pytest --trizone-check` reruns it, and the check itself on a signal."""
 
 from __future__ import annotations
 
@@ -7,6 +7,7 @@ import sys
 import threading
 from collections.abc import Iterator
 from contextlib import contextmanager
+from os import getpid
 from types import FrameType
 from typing import Any, Final
 
@@ -71,6 +72,28 @@ class Watchdog:
             caller.frame.f_trace = _raise_at_line
         sys.settrace(lambda *_: None)  # `f_trace` works only while a global tracer is set
         raise StoppedError
+
+
+@contextmanager
+def interrupting_on_termination() -> Iterator[None]:
+    """Treat SIGTERM and SIGHUP like Ctrl-C, unless the suite handles them, so that a cancelled job leaves a report."""
+    owner = getpid()
+
+    def interrupt(number: int, _frame: FrameType | None) -> None:
+        signal.signal(number, signal.SIG_DFL)
+        if getpid() != owner:  # a test's forked child must end as it would without the check
+            signal.raise_signal(number)
+        raise KeyboardInterrupt
+
+    numbers = [each for each in (signal.SIGTERM, signal.SIGHUP) if signal.getsignal(each) == signal.SIG_DFL]
+    for number in numbers:
+        signal.signal(number, interrupt)
+    try:
+        yield
+    finally:
+        for number in numbers:
+            if signal.getsignal(number) is interrupt:
+                signal.signal(number, signal.SIG_DFL)
 
 
 def _raise_at_line(_frame: FrameType, event: str, _value: Any) -> Any:

@@ -10,7 +10,7 @@ import re
 from collections.abc import Iterator, Mapping, Sequence
 from hashlib import blake2b
 from itertools import islice
-from typing import Any, Final, TypeAlias
+from typing import Any, Final, Literal, TypeAlias
 
 import orjson
 
@@ -21,9 +21,11 @@ from trizone.router.introspection import DYNAMODB
 from trizone.testing.check.model import CallSite, Exchange, Origin, Values
 
 PATHS_MAX: Final = 200
+FOUND_MAX: Final = 25
 TEXT_MAX: Final = 40
 EXPRESSION_MAX: Final = 300
 _EXPRESSIONS: Final = ("KeyConditionExpression", "FilterExpression", "UpdateExpression", "ConditionExpression")
+_ONLY_EXISTS: Final = re.compile(r"(?:attribute_exists\s*\([^()]*\)|AND|[\s()])+", re.IGNORECASE)
 _RANDOM_PART: Final = re.compile(r"[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}|(?=[a-f]*[0-9])[0-9a-f]{6,}")
 """Matches a UUID or a hexadecimal id, which would differ between runs."""
 _LITERAL: Final = re.compile(r"'[^']*'|\b[0-9]+\b")
@@ -57,7 +59,7 @@ def exchange_of(
     writes = any(each.writes for each in members)
     table = ", ".join(sorted({each.table for each in members}))
     expression = _expression(body)
-    site: CallSite | None = CallSite(table=_RANDOM_PART.sub("*", table), operation=operation, expression=expression)
+    site: CallSite | None = CallSite(table=without_random_parts(table), operation=operation, expression=expression)
     if origin is not None and not origin.is_unknown:
         # An origin without a file marks a request of the test itself, which has no call site.
         site = CallSite(origin.file, origin.line, origin.function, operation=operation) if origin.file else None
@@ -76,6 +78,8 @@ def exchange_of(
         is_idempotent=writes and _is_idempotent(operation, body),
         limit=body.get("Limit", 0),
         is_filtered=not body.keys().isdisjoint(("FilterExpression", "QueryFilter", "ScanFilter")),
+        has_whole_key=len(first.attributes) > 1 or first.attributes.keys() >= set(names.get(first.table, ())),
+        condition=_condition(body) if writes else "",
         start=_digest(body.get("ExclusiveStartKey") or body.get("NextToken")),
     )
     if not writes and group != "transaction" and body != consistent(operation, body):
@@ -119,6 +123,8 @@ def note_reply(exchange: Exchange, status: int, content: bytes, names: KeyNames)
         exchange.is_condition_failed = bool(_CONDITION_ERROR.search(content))
         return
     exchange.rows = reply.get("ScannedCount", len(reply.get("Items", ())))
+    items = reply.get("Items", [])[:FOUND_MAX]
+    exchange.found = [key_of(RequestMember(exchange.table, item), names) for item in items]
     exchange.next = _digest(reply.get("NextToken") or reply.get("LastEvaluatedKey")) if exchange.group == "page" else ""
     exchange.old_item = _digest(reply.get("Attributes"))
     if left := reply.get("UnprocessedItems") or reply.get("UnprocessedKeys"):
@@ -131,15 +137,13 @@ def note_reply(exchange: Exchange, status: int, content: bytes, names: KeyNames)
 
 
 def items_in_request(exchange: Exchange, members: list[RequestMember]) -> dict[str, Values]:
-    """Return the written items by key, if the request has them whole. A deleted item is just its key."""
-    if exchange.operation not in ("PutItem", "DeleteItem", "BatchWriteItem"):
-        return {}
+    """Return the items of a put, a delete or a batch of them, by key. A deleted item is just its key."""
     pairs = zip(exchange.keys, members, strict=True)
     return {key: values_of(member.attributes) for key, member in pairs if key not in exchange.left}
 
 
 def values_of(item: Mapping[str, Any]) -> Values:
-    """Return an item's values by path. A list's length has the path "name.length"."""
+    """Return an item's values by path. The size of a list, map or set has the path "name.length"."""
     return dict(islice(_leaves("", sorted(item.items())), PATHS_MAX))
 
 
@@ -147,8 +151,9 @@ def _leaves(prefix: str, members: Sequence[tuple[object, Any]]) -> Iterator[tupl
     """Yield the path and text of each scalar or set among these attribute values. Long texts are abbreviated."""
     for name, value in members:
         ((type_, content),) = value.items()
-        if type_ == "L":
+        if isinstance(content, list | dict):
             yield f"{prefix}{name}.length", str(len(content))
+        if type_ == "L":
             yield from _leaves(f"{prefix}{name}.", list(enumerate(content)))
         elif type_ == "M":
             yield from _leaves(f"{prefix}{name}.", sorted(content.items()))
@@ -157,18 +162,39 @@ def _leaves(prefix: str, members: Sequence[tuple[object, Any]]) -> Iterator[tupl
             yield f"{prefix}{name}", text if len(text) <= TEXT_MAX else f"{text[:20]}…{_digest(text)}"
 
 
+def without_random_parts(text: str) -> str:
+    """Replace the ids in a name, which differ between runs, with "*"."""
+    return _RANDOM_PART.sub("*", text)
+
+
+def actions_of(body: dict[str, Any]) -> list[dict[str, Any]]:
+    """Return the actions of a transaction, or the statements of a batch, or else just the request."""
+    actions = [action for each in body.get("TransactItems", ()) for action in each.values()]
+    return actions or body.get("Statements") or body.get("TransactStatements") or [body]
+
+
+def _condition(body: dict[str, Any]) -> Literal["", "exists", "other"]:
+    """Classify a write's conditions. A PartiQL statement counts as having one."""
+    actions = actions_of(body)
+    if any("Expected" in each or "Statement" in each for each in actions):
+        return "other"
+    conditions = [each["ConditionExpression"] for each in actions if "ConditionExpression" in each]
+    if not conditions:
+        return ""
+    return "exists" if all(map(_ONLY_EXISTS.fullmatch, conditions)) else "other"
+
+
 def _digest(value: object) -> str:
     return blake2b(orjson.dumps(value, option=orjson.OPT_SORT_KEYS), digest_size=8).hexdigest() if value else ""
 
 
 def _expression(body: dict[str, Any]) -> str:
     """Return the request's index, expressions and statements, without values or placeholders that look random."""
-    actions = [action for each in body.get("TransactItems", ()) for action in each.values()]
     parts = [f"index {body['IndexName']}"] if "IndexName" in body else []
-    for each in (body, *actions, *body.get("Statements", ()), *body.get("TransactStatements", ())):
-        parts += [_RANDOM_PART.sub("*", each[name]) for name in _EXPRESSIONS if name in each]
+    for each in actions_of(body):
+        parts += [without_random_parts(each[name]) for name in _EXPRESSIONS if name in each]
         if "Statement" in each:
-            statement = _RANDOM_PART.sub("*", each["Statement"])
+            statement = without_random_parts(each["Statement"])
             parts.append(_LITERAL.sub("?", statement))
     text = "; ".join(dict.fromkeys(parts))[:EXPRESSION_MAX]
     return " ".join(text.split())

@@ -14,7 +14,8 @@ from __future__ import annotations
 
 import dataclasses
 import logging
-from contextlib import suppress
+import time
+from contextlib import nullcontext, suppress
 from functools import partial
 from typing import Any, Final
 
@@ -23,13 +24,23 @@ import orjson
 from msgspec.structs import replace
 
 from trizone.api.http.messages import HttpRequest, HttpResponse, Respond
+from trizone.api.members import RequestMember
 from trizone.cluster.catalog.mappings import HOST_PATH
 from trizone.cluster.faults.model import PATH as FAULTS_PATH
 from trizone.cluster.net.http_client import HttpClient
 from trizone.cluster.runtime.tasks import Tasks
 from trizone.dynamo.errors import internal
-from trizone.testing.check.model import Exchange, Origin
-from trizone.testing.check.recording.exchanges import consistent, exchange_of, items_in_request, members_of, note_reply
+from trizone.testing.check.model import ONLY_ITEM, STUCK_BATCH, Exchange, Origin, Values
+from trizone.testing.check.recording.effects import EffectRecorder
+from trizone.testing.check.recording.exchanges import (
+    consistent,
+    exchange_of,
+    items_in_request,
+    members_of,
+    note_reply,
+    values_of,
+)
+from trizone.testing.check.recording.made_up import page_with_a_copy, unprocessed_reply
 from trizone.testing.check.recording.observed_cluster import ObservedCluster, relay, send_to_tenant
 from trizone.testing.check.recording.script import Script, Step
 from trizone.testing.check.search import Plan
@@ -59,18 +70,21 @@ class Monitor:
         self._exchanges: list[Exchange] | None = None  # None between runs
         self._scripts: dict[str, Script] = {}  # by test
         self._reads_items = False
+        self._effects: EffectRecorder | None = None
         self._has_mappings = False  # whether this run has used Lambda's event source mappings
         self._keys = 0
 
-    def begin(self, plan: Plan, *, reads_items: bool) -> None:
+    def begin(self, plan: Plan, *, reads_items: bool, reads_effects: bool = False) -> None:
         """Start to record. A trial for the test "" concerns all requests.
 
         With `reads_items`, the monitor also records the written items, and reads them back if necessary. That is
-        optional because such a read could use up a fault that a test has set in its own cluster.
+        optional because such a read could use up a fault that a test has set in its own cluster. With
+        `reads_effects`, it records the `ItemEffect`s of the application's writes.
         """
         self._scripts = {test: Script(trial) for test, trial in plan.items() if trial is not None}
         self._exchanges = []
         self._reads_items = reads_items
+        self._effects = EffectRecorder(is_sample=not self._scripts) if reads_effects else None
         self._has_mappings = False
         self._keys = 0
         self._clusters = {}
@@ -133,12 +147,16 @@ class Monitor:
             exchange.origin = dataclasses.replace(exchange.origin, trigger="mapping")
         self._keys += len(members)
         script = self._scripts.get(exchange.origin.test) or self._scripts.get("")
-        step = script.step(exchange) if script else Step()
+        step = script.step(exchange, time.monotonic()) if script else Step()
+        effects = self._effects
         async with cluster.turn(is_alone=step != Step()):
-            answer = await _disturbed(cluster, request, body, exchange, step)
-            note_reply(exchange, answer.status, answer.body, names)
+            if effects and step.rival:
+                await effects.write_as_rival(cluster, request, exchange, members, step.rival)
+            async with effects.recording(cluster, body, exchange, members) if effects else nullcontext():
+                answer = await _disturbed(cluster, request, body, exchange, step)
+                note_reply(exchange, answer.status, answer.body, names)
             if self._reads_items and exchange.writes and not exchange.error:
-                exchange.after = items_in_request(exchange, members) or await cluster.read_items(members)
+                exchange.after = await _written_items(cluster, exchange, members)
             if script is not None:
                 script.answered(exchange)
             recorded.append(exchange)
@@ -158,10 +176,38 @@ class Monitor:
         return cluster
 
 
+async def _written_items(
+    cluster: ObservedCluster, exchange: Exchange, members: list[RequestMember]
+) -> dict[str, Values]:
+    """Return the items of a write by key. They are read back unless the request has them whole."""
+    if exchange.operation in ("PutItem", "DeleteItem", "BatchWriteItem"):
+        return items_in_request(exchange, members)
+    written = {key: member for key, member in zip(exchange.keys, members, strict=True) if member.writes}
+    items = await cluster.read_items(written.values())
+    return dict(zip(written, map(values_of, items), strict=True))
+
+
+async def _after_only_item(
+    cluster: ObservedCluster, request: HttpRequest, body: dict[str, Any], exchange: Exchange
+) -> HttpResponse:
+    """Serve a page that ends after its first item and a copy of that, or the usual page if it has no such item."""
+    answer = await cluster.send(replace(request, body=orjson.dumps(body | {"Limit": 1}), sent=None))
+    page = page_with_a_copy(answer.body, cluster.key_names.get(exchange.table, [])) if answer.status == 200 else None
+    if page is None:
+        return await cluster.send(request)
+    exchange.fault = ONLY_ITEM
+    return HttpResponse(200, page, answer.request_id)
+
+
 async def _disturbed(
     cluster: ObservedCluster, request: HttpRequest, body: dict[str, Any], exchange: Exchange, step: Step
 ) -> HttpResponse:
     """Serve the request as the step demands, and note in the exchange whether a fault has changed the answer."""
+    if step.own_reply == ONLY_ITEM:
+        return await _after_only_item(cluster, request, body, exchange)
+    if step.own_reply == STUCK_BATCH:
+        exchange.fault = STUCK_BATCH
+        return HttpResponse(200, unprocessed_reply(exchange.operation, body), "")
     if step.lasting is not None:
         if step.lasting.kind in LAGS:
             await cluster.end_lasting(*LAGS)

@@ -19,8 +19,7 @@ from trizone.api.members import RequestMember
 from trizone.api.shapes.model import DYNAMODB_TARGET
 from trizone.cluster.faults.model import PATH, Fault, FaultStatus
 from trizone.cluster.net.http_client import HttpClient, HttpError
-from trizone.testing.check.model import Values
-from trizone.testing.check.recording.exchanges import key_of, values_of
+from trizone.dynamo.values import Item
 from trizone.testing.server.tenant import Tenant
 
 RELAY_TIMEOUT_S: Final = 900.0
@@ -97,16 +96,22 @@ class ObservedCluster:
             self.key_names |= {f"{name}/{each['IndexName']}": [] for each in table.get("GlobalSecondaryIndexes", ())}
         return True
 
-    async def read_items(self, members: Iterable[RequestMember]) -> dict[str, Values]:
-        """Return the stored items by key. A table may have been deleted meanwhile."""
+    async def read_items(self, members: Iterable[RequestMember]) -> list[Item]:
+        """Return the stored items, with an empty one for each that is missing. Its table may have been deleted."""
+        requests = [self._addressing(each) | {"ConsistentRead": True} for each in members]
+        replies = await asyncio.gather(*(self._call("GetItem", each) for each in requests))
+        return [each.get("Item", {}) for each in replies]
 
-        async def read(member: RequestMember) -> tuple[str, Values]:
-            key = {name: member.attributes.get(name) for name in names.get(member.table, ())}
-            reply = await self._call("GetItem", {"TableName": member.table, "Key": key, "ConsistentRead": True})
-            return key_of(member, names), values_of(reply.get("Item", {}))
+    async def store(self, member: RequestMember, item: Item) -> None:
+        """Replace the member's item, or delete it if `item` is empty."""
+        if item:
+            await self._call("PutItem", {"TableName": member.table, "Item": item})
+        else:
+            await self._call("DeleteItem", self._addressing(member))
 
-        names = dict(self.key_names)
-        return dict(await asyncio.gather(*(read(each) for each in members if each.writes)))
+    def _addressing(self, member: RequestMember) -> dict[str, Any]:
+        key = {name: member.attributes.get(name) for name in self.key_names.get(member.table, ())}
+        return {"TableName": member.table, "Key": key}
 
     async def add_fault(self, fault: Fault) -> int:
         """Set a fault, and return its id, or 0 if the cluster refuses it."""

@@ -1,0 +1,134 @@
+"""Which line a report names, what accepts or selects that line, and how the findings are ordered and exported."""
+
+import json
+
+import pytest
+
+from trizone.testing.check.model import CallSite, Exchange, Origin, RecordedRun, SourceLine
+from trizone.testing.check.search import Runner
+from trizone.testing.check.session import CheckOptions, CheckSession
+
+COPY = ".aws-sam/build/Shop/app.py"
+WRAPPER = SourceLine("db.py", 1, "update")
+
+
+def run_of(stack, behaviour, is_disturbed):
+    """One write with this stack. After a lost reply, its retry "doubles", "fails" or "is safe"."""
+    origin = Origin("", *stack[0], callers=tuple(stack[1:]), forwarders=len(stack) - 1)
+
+    def write(**reply):
+        site = CallSite(*stack[0], operation="UpdateItem")
+        return Exchange(site, origin, "UpdateItem", "t", "ADD n :n", "digest", ["t/a/"], writes=True, **reply)
+
+    first = write(fault="lost-reply" if is_disturbed else "", after={"t/a/": {"n": "1"}})
+    if not is_disturbed or behaviour == "is safe":
+        return RecordedRun([first], "passed")
+    if behaviour == "fails":
+        return RecordedRun([first, write(error="ConditionalCheckFailed", is_condition_failed=True)], "error")
+    return RecordedRun([first, write(after={"t/a/": {"n": "[2](x) {0}"}})], "passed")
+
+
+def checked(folder, *programs, **options):
+    """Check one test for each pair of a stack and a behaviour. Return the JSON report, with the text added."""
+    session = CheckSession(CheckOptions(folder, folder / "report.json", **options))
+    for number, program in enumerate(programs):
+        session.search.learn(str(number), run_of(*program, False), is_comparable=True)
+    runner = Runner(lambda plan: {test: run_of(*programs[int(test)], plan[test]) for test in plan}, 1, 3, 2)
+    session.run(runner, lambda *_: None)
+    lines, _ = session.finish(lambda _: "again")
+    return json.loads((folder / "report.json").read_text()) | {"text": "\n".join(lines)}
+
+
+def at(line, behaviour="doubles", file="app.py", function="", through=()):
+    return [*through, SourceLine(file, line, function)], behaviour
+
+
+def places(report, name="findings"):
+    return [f"{each['file']}:{each['line']}" for each in report[name]]
+
+
+def save(file, text):
+    file.parent.mkdir(parents=True, exist_ok=True)
+    file.write_text(text)
+    return file
+
+
+def old_baseline(folder, file, line, function=None):
+    """A baseline as release 0.4.0 wrote it."""
+    entry = {"kind": "lost-reply", "file": file, "line": line, "function": function, "operation": "UpdateItem"}
+    return save(folder / "known.json", json.dumps({"findings": [entry]}))
+
+
+def test_an_entry_accepts_its_own_site_wherever_that_moves(tmp_path):
+    save(tmp_path / "app.py", "add('old')\n")
+    known = save(tmp_path / "known.json", json.dumps(checked(tmp_path, at(1))))
+    save(tmp_path / "app.py", 'add("new")\nadd(\n    "old",\n)\n')
+    assert places(checked(tmp_path, at(1), at(2), baseline=known)) == ["app.py:1"]
+    assert places(checked(tmp_path, at(1), baseline=known)) == ["app.py:1"]
+
+
+def test_an_entry_accepts_only_one_of_two_equal_lines(tmp_path):
+    save(tmp_path / "app.py", "add()\nadd()\n")
+    known = save(tmp_path / "known.json", json.dumps(checked(tmp_path, at(1))))
+    assert places(checked(tmp_path, at(1), at(2), baseline=known)) == ["app.py:2"]
+
+
+def test_an_entry_follows_an_edit_of_its_call_in_a_named_function(tmp_path):
+    save(tmp_path / "app.py", "add(1)\n")
+    known = save(tmp_path / "known.json", json.dumps(checked(tmp_path, at(1, function="charge"))))
+    save(tmp_path / "app.py", "add(2)\n")
+    assert places(checked(tmp_path, at(1, function="charge"), baseline=known), "accepted") == ["app.py:1"]
+
+
+def test_an_old_entry_accepts_one_finding_even_if_correct_code_has_taken_its_line(tmp_path):
+    report = checked(tmp_path, at(3, "is safe"), at(5), at(9), baseline=old_baseline(tmp_path, "app.py", 3))
+    assert (places(report, "accepted"), places(report)) == (["app.py:5"], ["app.py:9"])
+
+
+def test_naming_a_wrapper_covers_all_its_callers(tmp_path):
+    programs = at(1, through=[WRAPPER]), at(2, through=[WRAPPER]), at(3)
+    for name in ("db.py", "lost-reply@db.py:1"):
+        assert places(checked(tmp_path, *programs, only=(name,))) == ["app.py:1", "app.py:2"]
+    assert places(checked(tmp_path, *programs, only=("app.py:2",))) == ["app.py:2"]
+    save(tmp_path / "db.py", "send()\n")
+    renewed = checked(tmp_path, *programs, baseline=old_baseline(tmp_path, *WRAPPER))
+    assert places(renewed) == ["app.py:3"]
+    assert places(checked(tmp_path, *programs, baseline=save(tmp_path / "new.json", json.dumps(renewed)))) == []
+    save(tmp_path / "db.py", "send()  # trizone: accept\n")
+    assert places(checked(tmp_path, *programs)) == ["app.py:3"]
+
+
+def test_a_builds_copy_is_reported_as_its_source_and_either_can_be_named(tmp_path):
+    save(tmp_path / COPY, "add(1)\nadd(2)\nadd(3)  # trizone: accept\n")
+    save(tmp_path / "shop/app.py", "# trizone: accept\nadd(1)\nadd(2)\nadd(3)\n")
+    save(tmp_path / "other/app.py", "other()\n")
+    programs = [at(line, file=COPY) for line in (1, 2, 3)]
+    for only in ((), (f"{COPY}:2",), ("shop/app.py:3",)):
+        assert places(checked(tmp_path, *programs, only=only)) == ["shop/app.py:3"]
+    assert places(checked(tmp_path, programs[1], baseline=old_baseline(tmp_path, COPY, 2))) == []
+    save(tmp_path / "shop/app.py", "changed()\n")
+    assert places(checked(tmp_path, programs[1])) == [f"{COPY}:2"]
+
+
+def test_wrong_data_comes_first_and_needless_errors_share_one_entry(tmp_path):
+    report = checked(tmp_path, at(1, "fails"), at(2, "fails"), at(3))
+    assert [each["harm"] for each in report["findings"]] == ["data", "needless-error", "needless-error"]
+    headings = [line.partition(": confirmed")[0] for line in report["text"].splitlines() if ": confirmed" in line]
+    assert headings == ["app.py:3", "2 sites"]
+
+
+def test_sarif_has_paths_from_the_repositorys_top_and_no_markup_from_the_application(tmp_path):
+    (tmp_path / ".git").mkdir()
+    (folder := tmp_path / "my shop").mkdir()
+    checked(folder, at(1, "fails"), at(2, through=[WRAPPER]), sarif=folder / "out.sarif")
+    wrong, needless = json.loads((folder / "out.sarif").read_text())["runs"][0]["results"]
+    assert (wrong["level"], needless["level"]) == ("error", "warning")
+    place = {"artifactLocation": {"uri": "my%20shop/app.py"}, "region": {"startLine": 2}}
+    assert wrong["locations"] == [{"physicalLocation": place}]
+    assert r"\[2\](x) {{0}}" in wrong["message"]["text"]
+
+
+@pytest.mark.parametrize("name", ["report.json", "test_app.py", "missing/out.sarif"])
+def test_a_sarif_file_replaces_nothing_else(tmp_path, name):
+    with pytest.raises(ValueError, match=name):
+        checked(tmp_path, sarif=tmp_path / name)

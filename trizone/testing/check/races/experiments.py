@@ -1,0 +1,99 @@
+"""Orders the reruns that show whether one write takes part in a race. Pure.
+
+The first rerun pauses the test's call before the write, and makes the same call again. That second call runs the
+application's own code, so it also shows whether a lock or a condition protects the window. Only if none does are other
+rivals tried, which the server makes without regard to locks.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from dataclasses import replace
+from typing import Final
+
+from trizone.testing.check.model import FAILED_WRITE, RIVAL_WRITE, RecordedRun, SiteFinding, SiteVerdict, Trial
+from trizone.testing.check.races.outcomes import TwoCalls, judge_failed_write, judge_rival_write, judge_second_call
+from trizone.testing.check.races.rivals import KnownWrites
+from trizone.testing.check.races.windows import RaceWindow, items_read, windows_of
+from trizone.testing.check.targets import SiteTarget, WaitingTrial
+
+EXPERIMENTS_MAX: Final = 3
+"""How many tests are tried for one site."""
+CHANGED: Final = "its requests changed in the rerun"
+NOT_REPEATABLE: Final = "the call cannot be made a second time"
+
+
+class RaceExperiments:
+    """The search for races. `rerun` runs a trial's test with that trial."""
+
+    def __init__(self, rerun: Callable[[Trial], RecordedRun], writes: KnownWrites) -> None:
+        self._rerun = rerun
+        self._writes = writes
+
+    def examine(self, target: SiteTarget) -> None:
+        """Try a few different uses of the target's write, and note the results in its routes."""
+        tried: set[tuple[object, ...]] = set()
+        for _ in range(EXPERIMENTS_MAX):
+            waiting = next((each for each in target.waiting if _use(each) not in tried), None)
+            if waiting is None:
+                break
+            route = waiting.route
+            route.waiting = [each for each in route.waiting if each is not waiting]
+            calls = TwoCalls.of(self._rerun(waiting.trial))
+            if calls is None or not (calls.second or calls.run.second_call == "blocked"):
+                route.failure = CHANGED if calls is None else NOT_REPEATABLE
+                continue
+            tried.add(_use(waiting))
+            route.exercised += 1
+            for trial, verdict in self._verdicts(waiting.trial, calls):
+                if verdict is not None:
+                    route.note(SiteFinding(trial, waiting.exchange, verdict, output=""))
+                    if verdict.is_confirmed:
+                        break
+        for route in target.routes:
+            route.waiting = []
+
+    def _verdicts(self, trial: Trial, calls: TwoCalls) -> Iterator[tuple[Trial, SiteVerdict | None]]:
+        """Yield a verdict for each rival, and make the reruns for it only when it is asked for."""
+        if trial.fault == FAILED_WRITE:
+            yield trial, judge_failed_write(calls, trial.refused)
+            return
+        window = next((each for each in windows_of(calls.first) if each.write is calls.hit), None)
+        if window is None or calls.is_protected:
+            return
+        yield trial, self._against_second_call(trial, calls, window)
+        # The second call has found the item as the first had read it, so its effect is the undisturbed one.
+        effect = calls.effect_of_second(window.key)
+        if effect is None or window.key not in items_read(window.read):
+            return
+        for rival in self._writes.rivals(window.write, effect):
+            at_read = replace(rival, position=items_read(window.read).index(window.key))
+            at_write = replace(rival, position=window.write.keys.index(window.key))
+            between = replace(trial, fault=RIVAL_WRITE, rival=at_write)
+            serial = TwoCalls.of(self._rerun(replace(between, rival=at_read).aimed_at(calls.run, window.read)))
+            if serial is None or serial.undoes_rival:
+                continue  # the call overwrites it in any order, as an upsert does
+            overlapping = TwoCalls.of(self._rerun(between))
+            yield between, judge_rival_write(rival, overlapping, serial) if overlapping else None
+
+    def _against_second_call(self, trial: Trial, overlapping: TwoCalls, window: RaceWindow) -> SiteVerdict | None:
+        """Compare the overlapping calls with two calls in turn."""
+        in_turn = trial.aimed_at(overlapping.run, overlapping.first[0])
+        serial = TwoCalls.of(self._rerun(in_turn))
+        verdict = judge_second_call(window, overlapping, serial) if serial else None
+        if verdict is None or serial is None or serial.write_stacks != overlapping.write_stacks:
+            return verdict
+        # Only values differ. A clock or chance may have changed them, but would not do so twice in the same way.
+        again = TwoCalls.of(self._rerun(in_turn))
+        repeated = judge_second_call(window, overlapping, again) if again else None
+        return verdict if repeated and repeated.title == verdict.title else None
+
+
+def _use(waiting: WaitingTrial) -> tuple[object, ...]:
+    """Return what makes trials of one write differ: creating or changing an item, the condition, and the caller."""
+    write = waiting.exchange
+    if waiting.trial.fault == FAILED_WRITE:
+        return (FAILED_WRITE,)
+    effects = frozenset((bool(each.before), bool(each.changes)) for each in write.effects)
+    direct_caller = waiting.route.places[waiting.route.depth + 1 :][:1]
+    return effects, write.condition, direct_caller
