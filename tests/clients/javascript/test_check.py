@@ -1,16 +1,22 @@
 """`trizone run --check` names the lines and tests of a suite that uses the SDK v3."""
 
 import json
+import shutil
+import subprocess
 
 import pytest
 
 from tests.clients.environments import HOME, INSTALL_SECONDS_MAX, RUN_SECONDS_MAX, Client, NotHereError, prepare
 from tests.support.checked.running import HERE, check, marked
 from tests.support.sources import ROOT
+from trizone.testing.check.command.node_hook import NodeHook
+from trizone.toolkit.local.aws_environment import dummy_environment
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(INSTALL_SECONDS_MAX + RUN_SECONDS_MAX)]
 
 PROJECT = HERE / "javascript"
+MAPPERS = HERE / "javascript_mappers"
+MODULES = HERE / "javascript_modules"
 RUNNERS = {
     "jest": (["node_modules/.bin/jest", "--rootDir=."], "shop.test.js > countByAdding"),
     "vitest": (["node_modules/.bin/vitest", "run", "--globals"], "shop.test.js > countByAdding"),
@@ -34,3 +40,151 @@ def test_exactly_the_marked_lines_are_confirmed(tmp_path, runner):
     checked = check(tmp_path, "--", *command, project=PROJECT, command=("trizone", "run", "--check"))
     assert checked.findings() == marked("shop.js", project=PROJECT), checked.output
     assert next(each for each in checked.report["findings"] if each["kind"] == "lost-reply")["test"].startswith(test)
+
+
+TOOLS = (
+    "@aws-sdk/client-dynamodb@3.1189.0",
+    "@aws-sdk/lib-dynamodb@3.1186.0",
+    "cross-env@10.1.0",
+    "dynamoose@4.2.0",
+    "electrodb@3.9.3",
+    "jest@30.5.2",
+    "pnpm@9.15.9",
+    "turbo@2.11.18",
+    "vitest@3.2.7",
+    "yarn@1.22.22",
+)
+OFFLINE = (
+    "TURBO_TELEMETRY_DISABLED=1",
+    "TURBO_NO_UPDATE_NOTIFIER=1",
+    "TURBO_DAEMON=false",
+    "npm_config_update_notifier=false",
+    "YARN_DISABLE_SELF_UPDATE_CHECK=true",
+)
+REPLACING = "NODE_OPTIONS=--experimental-vm-modules"
+
+
+@pytest.fixture
+def folder(tmp_path):
+    """A project that has the `TOOLS`, and the library `later`."""
+    client = Client("check-tools", "", node=("--ignore-scripts", *TOOLS))
+    try:
+        prepare(client, installed := HOME / client.name)
+    except NotHereError as reason:
+        pytest.skip(str(reason))
+    (modules := tmp_path / "node_modules").mkdir()
+    for package in (installed / "node_modules").iterdir():
+        (modules / package.name).symlink_to(package)
+    shutil.copy(MAPPERS / "later.js", modules)
+    write_package(tmp_path, "jest")
+    return tmp_path
+
+
+def write_package(folder, script, **members):
+    (folder / "package.json").write_text(json.dumps({"name": folder.name, "scripts": {"test": script}, **members}))
+
+
+def check_command(folder, *command, project=None):
+    return check(folder, "--", "env", *OFFLINE, *command, project=project, command=("trizone", "run", "--check"))
+
+
+@pytest.mark.parametrize("runner", ["jest", "vitest"])
+def test_bugs_behind_mappers_and_wrappers_are_confirmed_at_their_lines(folder, runner):
+    checked = check_command(folder, *RUNNERS[runner][0], project=MAPPERS)
+    assert checked.findings() == marked("jars.js", "tins.js", "cans.js", project=MAPPERS), checked.output
+    assert not checked.findings(confirmed=False), checked.output
+    assert "no known caller" not in checked.output
+    assert "some are missing" in checked.output
+    assert "[object Object]" not in checked.output
+
+
+@pytest.mark.parametrize(
+    ("command", "script"),
+    [
+        (["npm", "test"], f"{REPLACING} jest"),
+        (["npm", "test"], f"cross-env {REPLACING} jest"),
+        (["node_modules/.bin/yarn", "test"], f"{REPLACING} jest"),
+        (["node_modules/.bin/pnpm", "test"], f"{REPLACING} jest"),
+        (["sh", "-c", f"export {REPLACING}; node node_modules/.bin/jest"], ""),
+    ],
+    ids=["npm", "cross-env", "yarn", "pnpm", "shell"],
+)
+def test_a_script_may_replace_node_options(folder, command, script):
+    write_package(folder, script)
+    checked = check_command(folder, *command, project=MODULES)
+    assert checked.findings() == marked("counter.mjs", project=MODULES), checked.output
+    assert not checked.findings(confirmed=False)
+
+
+@pytest.mark.parametrize(("options", "other_script"), [("", "true"), ("--env-mode=strict --cache=local:rw", "false")])
+def test_turborepo_runs_every_package_in_every_rerun(folder, options, other_script):
+    write_package(
+        folder, f"turbo run test --concurrency=1 {options}", workspaces=["apps/*"], packageManager="npm@10.8.2"
+    )
+    (folder / "turbo.json").write_text(json.dumps({"tasks": {"test": {}}, "remoteCache": {"enabled": False}}))
+    for name, script in {"another": other_script, "first": f"{REPLACING} jest", "second": f"{REPLACING} jest"}.items():
+        write_package(shutil.copytree(MODULES, folder / "apps" / name), script)
+    checked = check_command(folder, "npm", "test")
+    expected = marked("apps/first/counter.mjs", "apps/second/counter.mjs", project=folder)
+    assert checked.findings() == expected, checked.output
+    assert not list(folder.glob(".turbo/cache/*.zst")), "a rerun that skips tests must not be cached"
+
+
+def test_requests_without_the_hook_get_a_warning(folder):
+    checked = check_command(folder, REPLACING, shutil.which("node"), "node_modules/.bin/jest", project=MODULES)
+    assert "Warning: 3 requests have no known caller" in checked.output
+    assert "replaces NODE_OPTIONS" in checked.output
+    assert {kind for _, _, kind in checked.findings()} == {"lost-reply"}
+
+
+def test_a_library_that_sends_on_its_own_gets_a_warning(folder):
+    library = folder / "node_modules/library"
+    write_package(shutil.copytree(MODULES, library), "")
+    (library / "main.mjs").write_text(
+        "globalThis.test = (name, run) => run();"
+        "globalThis.expect = () => ({ toEqual() {} });"
+        'await import("./counter.test.mjs");'
+    )
+    checked = check_command(folder, "node", library / "main.mjs")
+    assert "Warning: 3 requests have no known caller" in checked.output
+    assert "A library probably" in checked.output
+
+
+def test_an_interrupted_first_run_writes_a_report(tmp_path):
+    checked = check_command(tmp_path, "sh", "-c", "kill -TERM $PPID; exec tail -f /dev/null")
+    assert (checked.code, checked.report["findings"]) == (143, []), checked.output
+
+
+WRAPPERS = {  # The frame stands at the "@". The values are its returners and forwarders.
+    "const f = (input) => db.@send(new Query(input))": [1, 1],
+    "const f = async input => (await db.@query(input)).Items": [0, 1],
+    "const f = (input) => db.@query(input).then((page) => page.Items)": [0, 1],
+    "const f = async (input) => items(await db.@query(input))": [0, 1],
+    "function f(id) { return db.@get({ Key: { id } }).catch(log) }": [1, 0],
+    "function f(more) { return db.@update({ UpdateExpression: 'ADD n :n', ...more }) }": [1, 0],
+    "async function f(key, UpdateExpression) { @await db.update({ key, UpdateExpression }) }": [0, 1],
+    "async function f(a) {\n const b = new Query(a)\n const c = await db.@send(b)\n log(/[(]/)\n return c\n}": [1, 1],
+    "async function f(a) { const page = await db.@query(a); return page.Items }": [0, 1],
+    "async function f(a) { const { Items } = await db.@query(a); return Items }": [0, 1],
+    "class A { async f<T>(a: Omit<B, 'c'>): Promise<T> { try { return (await db.@query<T>(a)) as T } finally {} } }": [
+        1,
+        1,
+    ],
+    "const f = async (a: B): Promise<C<D, E>> => { const c: C = await db\n.@query({ t, ...a }); return c }": [1, 1],
+    "const f = (all) => all.map((input) => db.@query(input))": [0, 0],
+    "const f = (input) => db.@query(input": [0, 0],
+}
+
+
+@pytest.mark.skipif(not shutil.which("node"), reason="Node.js is not installed")
+@pytest.mark.parametrize("source", WRAPPERS)
+def test_wrappers_are_recognised_in_the_source(tmp_path, source):
+    NodeHook(tmp_path, tmp_path, dummy_environment({}, "http://127.0.0.1:1", "us-east-1")).begin(
+        None, hides_failures=False
+    )
+    (tmp_path / "app.ts").write_text(source.replace("@", ""))
+    lines = source.partition("@")[0].split("\n")
+    frames = json.dumps([{"file": "app.ts", "line": len(lines), "column": len(lines[-1]) + 1}])
+    script = f'JSON.stringify(require("./wrappers.cjs").wrappersIn({frames}))'
+    found = json.loads(subprocess.check_output(["node", "-p", script], cwd=tmp_path))
+    assert [found["returners"], found["forwarders"]] == WRAPPERS[source]

@@ -1,6 +1,6 @@
 """`trizone run --check`: runs a user's command once undisturbed, and then again for each round of trials.
 
-A trial injects one fault into one test. For Jest and Vitest, `node_hook.cjs` tells the tests apart, so one round can
+A trial injects one fault into one test. For Jest and Vitest, a `NodeHook` tells the tests apart, so one round can
 hold a trial for each test. Any other command counts as a single test.
 
 A `Plan` maps each test of a round to its trial. `CheckSession` makes the plans and judges the results. A `Monitor` in
@@ -11,7 +11,6 @@ from __future__ import annotations
 
 import asyncio
 import os
-import shutil
 import signal
 import subprocess
 import time
@@ -23,14 +22,12 @@ from functools import partial
 from pathlib import Path
 from typing import IO, Final, Literal
 
-import msgspec
-import orjson
-
 from trizone.cluster.runtime.tasks import start, unwrap
 from trizone.cluster.system.processes import guarding_group
 from trizone.operator_tools.launcher.greeting import say
 from trizone.operator_tools.launcher.options import UpOptions
-from trizone.testing.check.model import Exchange, RecordedRun, Trial
+from trizone.testing.check.command.node_hook import HookEvent, NodeHook, unknown_caller_lines
+from trizone.testing.check.model import REMAINDERS, Ending, Exchange, RecordedRun, Trial
 from trizone.testing.check.recording.monitor import Monitor
 from trizone.testing.check.search import Plan, Runner
 from trizone.testing.check.session import CheckSession
@@ -40,11 +37,10 @@ from trizone.testing.server.options import ServerOptions
 from trizone.testing.server.program import report_end
 from trizone.testing.server.server import running_server
 from trizone.testing.server.user_command import start_program
-from trizone.toolkit.local.aws_environment import dummy_environment, node_preload
+from trizone.toolkit.local.aws_environment import dummy_environment
 from trizone.toolkit.local.temporary import temporary_folder
 from trizone.toolkit.terminal.progress import warn
 
-HOOK: Final = Path(__file__).with_name("node_hook.cjs")
 TRIALS: Final = 2
 """How many trials each kind of fault gets at one call site."""
 REPEATS: Final = 2
@@ -56,19 +52,6 @@ OUTPUT_BYTES: Final = 20_000
 WHOLE: Final = ""
 """The name of the only test, if the command's tests are unknown."""
 FAILS: Final = "The command fails without any fault, so Trizone cannot tell what a fault changes. Make it pass first."
-
-
-class _HookEvent(msgspec.Struct):
-    """A line from the Node hook: either how a `test` has ended, or what became of the reply to a `request`.
-
-    `looked` says whether the code has read the reply's member for unfinished work, such as UnprocessedItems.
-    """
-
-    test: str = ""
-    outcome: Literal["passed", "assertion", "crash", "error"] = "passed"
-    output: str = ""
-    request: str = ""
-    looked: bool = False
 
 
 class _InterruptedError(Exception):
@@ -105,22 +88,23 @@ async def check_program(
     code = 0
     has_failed = False
     async with running_server(up, options, stop) as (front, started):
-        with temporary_folder() as folder, suppress(_InterruptedError):
+        with temporary_folder() as folder:
             environment = dummy_environment(os.environ, started.endpoint, options.region)
             program = _Program(command, environment, front, stop, folder, session.options.root)
-            code, runs = await program.first_run()
-            # There is nothing to check without requests, or if the command fails and counts as a single test.
-            if not front.requests or (code and WHOLE in runs):
-                if code:
-                    say(FAILS)
-                return report_end(front, code, needs_requests=needs_requests)
-            refused = refusal_lines(front.refused.lines if code else [])  # before the faults cause others
-            for test, run in runs.items():
-                session.search.learn(test, run, is_comparable=True)
+            refused: list[str] = []
             with suppress(_InterruptedError):
+                code, runs = await program.first_run()
+                # There is nothing to check without requests, or if the command fails and counts as a single test.
+                if not front.requests or (code and WHOLE in runs):
+                    if code:
+                        say(FAILS)
+                    return report_end(front, code, needs_requests=needs_requests)
+                refused = refusal_lines(front.refused.lines if code else [])  # before the faults cause others
+                for test, run in runs.items():
+                    session.search.learn(test, run, is_comparable=True)
                 await asyncio.to_thread(session.run, Runner(rerun, len(runs), TRIALS, REPEATS), _print_progress)
             lines, has_failed = session.finish(repeat)
-            print("", *refused, *lines, sep="\n", flush=True)
+            print("", *refused, *program.warnings, *lines, sep="\n", flush=True)
     if signals:
         return 128 + signals[0]  # as a shell reports a signal
     return 1 if has_failed else code
@@ -147,18 +131,19 @@ class _Program:
         self._front = front
         self._stop = stop
         self._folder = folder
-        self._root = root
-        # The copy finds its settings beside it, so it works wherever NODE_OPTIONS arrives.
-        hook_copy = shutil.copyfile(HOOK, folder / HOOK.name)
-        self._environment = environment | node_preload(environment, hook_copy)
+        self._hook = NodeHook(folder / "hook", root, environment)
         self._monitor = Monitor(is_for_pytest=False)
         front.pass_on = self._monitor.handle
         self._usual_s: float | None = None  # the duration of the first run
+        self._has_passed = False  # in the first run
+        self.warnings: list[str] = []
 
     async def first_run(self) -> tuple[int, dict[str, RecordedRun]]:
         """Return the exit code and each test's run. The output goes to the user. Raises _InterruptedError."""
         code, whole, events = await self._run({}, None)
         self._usual_s = whole.seconds
+        self._has_passed = code == 0
+        self.warnings = unknown_caller_lines(whole.exchanges)
         return code, _by_test(whole, events) or {WHOLE: whole}
 
     async def rerun(self, plan: Plan) -> dict[str, RecordedRun]:
@@ -180,37 +165,33 @@ class _Program:
         # The session needs at least one result to make progress.
         return runs or {test: RecordedRun([], "failed") for test in plan}
 
-    async def _run(self, plan: Plan, output: IO[bytes] | None) -> tuple[int, RecordedRun, list[_HookEvent]]:
+    async def _run(self, plan: Plan, output: IO[bytes] | None) -> tuple[int, RecordedRun, list[HookEvent]]:
         """Run the command, in which the hook skips the tests that the plan does not need. Raises _InterruptedError."""
         if self._stop.is_set():
             raise _InterruptedError
-        events_file = self._folder / "events"
-        events_file.write_bytes(b"")
         planned = list(plan) if plan and WHOLE not in plan else None
-        hook_settings = {"root": str(self._root), "events": str(events_file), "planned": planned}
-        (self._folder / "hook.json").write_bytes(orjson.dumps(hook_settings))
+        # Failures are hidden only if that starts nothing which the first run has not started.
+        self._hook.begin(planned, hides_failures=self._has_passed and planned is not None)
         self._monitor.begin(plan, reads_items=True)
         started_at = time.monotonic()
         code, has_ended = await self._wait(
             start_program(
                 self._command,
-                self._environment,
+                self._hook.environment,
                 stdin=subprocess.DEVNULL,
                 stdout=output,
                 stderr=output,
                 process_group=0,
             )
         )
-        events = []
-        for line in events_file.read_bytes().splitlines():
-            with suppress(msgspec.DecodeError):  # a process was killed while it wrote
-                events.append(msgspec.json.decode(line, type=_HookEvent))
+        events = self._hook.events()
         run = RecordedRun(await self._monitor.end(), "failed" if code else "passed")
         if not has_ended:
             run.outcome = "stopped"
         run.failure = f"the command ended with code {code}"
         run.seconds = time.monotonic() - started_at
         run.looked = {each.request: each.looked for each in events if each.request}
+        run.endings = _endings(run.exchanges, events)
         if self._stop.is_set():
             raise _InterruptedError
         return code, run, events
@@ -230,11 +211,12 @@ class _Program:
         return shell_code, ending in done
 
 
-def _by_test(whole: RecordedRun, events: Sequence[_HookEvent]) -> dict[str, RecordedRun]:
+def _by_test(whole: RecordedRun, events: Sequence[HookEvent]) -> dict[str, RecordedRun]:
     """Divide a run among the tests whose end the hook has seen. It is empty if none of them has made a request."""
     exchanges: Mapping[str, list[Exchange]] = defaultdict(list)
     for each in whole.exchanges:
         exchanges[each.origin.test].append(each)
+    returned = [each for each in events if each.returned]
     runs = {}
     for event in sorted(events, key=lambda each: each.test):
         if event.test and event.test in exchanges:
@@ -242,4 +224,17 @@ def _by_test(whole: RecordedRun, events: Sequence[_HookEvent]) -> dict[str, Reco
             runs[event.test] = RecordedRun(
                 exchanges[event.test], event.outcome, first_line, event.output, looked=whole.looked
             )
+            runs[event.test].endings = _endings(exchanges[event.test], returned)
     return runs
+
+
+def _endings(exchanges: Sequence[Exchange], events: Sequence[HookEvent]) -> dict[str, list[Ending | None]]:
+    """Return all that the hook knows of results: that a call has returned the remainder which a fault has caused.
+
+    An undisturbed run gets empty results to compare that with. They count only where the trial has a result too.
+    """
+    if not any(each.fault for each in exchanges):
+        return {each.origin.request: [Ending(False, {})] for each in exchanges if each.group and each.origin.request}
+    returned = {each.request for each in events if each.returned}
+    cut = {each.origin.request for each in exchanges if each.fault not in ("", each.lag)}
+    return {request: [Ending(False, dict.fromkeys(REMAINDERS, "returned"))] for request in cut & returned}

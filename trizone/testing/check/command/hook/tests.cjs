@@ -1,0 +1,114 @@
+// Follows the tests of Jest and Vitest: which one is running, and how it ends.
+"use strict";
+const path = require("node:path");
+const { stripVTControlCharacters } = require("node:util");
+const { note, settings } = require("./channel.cjs");
+
+const { root, planned } = settings;
+const NAME_MAX = 300;
+const OUTPUT_MAX = 4000;
+
+const patched = new WeakSet();
+let current = { test: "", file: "" };
+
+/** Classifies a test's error, with the names of `RecordedRun.outcome`. */
+function failureKind(error) {
+  const isAssertion = error?.matcherResult || /Assertion/.test(error?.name) || !error?.name;
+  if (isAssertion) return "assertion";
+  return ["TypeError", "ReferenceError"].includes(error.name) ? "crash" : "error";
+}
+
+/** Returns the text of a test's error. Its first line says what has failed. */
+function failureText(error) {
+  const text = stripVTControlCharacters(String(error?.stack ?? error?.message ?? error ?? ""));
+  if (error?.stack) return text;
+  // Jest replaces an error of node:assert by a message of several paragraphs, which ends with the stack.
+  const [summary] = text.split(/\n\s*(?:Difference:|at )/);
+  const message = /\nMessage:\n(.*)/s.exec(summary)?.[1] ?? summary;
+  return `${message.trim().replace(/\s+/g, " ")}\n${text}`;
+}
+
+function noteOutcome(test, errors) {
+  const [error] = errors;
+  const output = Buffer.from(failureText(error).slice(0, OUTPUT_MAX)).toString(); // without lone surrogates
+  note({ test, outcome: errors.length ? failureKind(error) : "passed", output });
+}
+
+/** Returns a unique name for a test. `known` counts how often each name has occurred. */
+function testName(file, names, known) {
+  const name = Buffer.from([file, ...names].join(" > ").slice(0, NAME_MAX)).toString(); // without lone surrogates
+  known.set(name, (known.get(name) ?? 0) + 1);
+  return known.get(name) > 1 ? `${name} (${known.get(name)})` : name;
+}
+
+/** Follows the tests of one Jest file. A rerun skips those after its last planned one, since no earlier one needs them. */
+function followJest(environment, testPath) {
+  const file = path.relative(root, testPath);
+  const known = new Map();
+  const handleTestEvent = environment.handleTestEvent?.bind(environment);
+  const awaited = planned && new Set(planned.filter((each) => each.startsWith(`${file} > `)));
+  current = { test: "", file, isNeeded: awaited?.size !== 0 };
+  environment.handleTestEvent = (event, state) => {
+    if (event.name === "test_start") {
+      const names = [];
+      for (let each = event.test; each.parent; each = each.parent) names.unshift(each.name);
+      current = { test: testName(file, names, known), file };
+      if (awaited?.size === 0) event.test.mode = "skip";
+      awaited?.delete(current.test);
+    } else if (event.name === "test_fn_success" || event.name === "test_fn_failure") {
+      current = { ...current, ended: current.test, test: "" }; // what follows is its cleaning up
+    } else if (event.name === "test_done") {
+      noteOutcome(current.ended ?? current.test, event.test.errors.map((each) => (Array.isArray(each) ? each[0] : each)));
+      current = { test: "", file };
+    }
+    return handleTestEvent?.(event, state);
+  };
+}
+
+/** Hooks into Jest's loader, because Jest loads modules itself, once for each test file. */
+function patchJest(Runtime, patchModule) {
+  if (!Runtime?.prototype?.requireModule || patched.has(Runtime)) return;
+  patched.add(Runtime);
+  const { requireModule } = Runtime.prototype;
+  Runtime.prototype.requireModule = function (from, name, ...rest) {
+    if (this._environment && this._testPath && !patched.has(this._environment)) {
+      patched.add(this._environment);
+      followJest(this._environment, this._testPath);
+    }
+    const skip = this._environment?.global?.test?.skip;
+    if (from === this._testPath && name === undefined && current.isNeeded === false && skip) return skip("not needed", () => {});
+    const exported = requireModule.call(this, from, name, ...rest);
+    patchModule(exported, name ?? from, from);
+    return exported;
+  };
+}
+
+const vitestNames = new WeakMap();
+const vitestKnown = new Map();
+
+/** Sets `current` to the running test, which Vitest keeps in a global variable. */
+function followVitest() {
+  const { current: task, filepath } = globalThis.__vitest_worker__ ?? {};
+  if (!filepath) return;
+  const file = path.relative(root, filepath);
+  if (task?.type === "test" && !vitestNames.has(task)) {
+    const names = [];
+    for (let each = task; each && !each.filepath; each = each.suite) names.unshift(each.name);
+    vitestNames.set(task, testName(file, names, vitestKnown));
+    (task.onFinished ??= []).push(() => noteOutcome(vitestNames.get(task), task.result?.errors ?? []));
+  }
+  current = { test: (task && vitestNames.get(task)) ?? "", file };
+}
+
+/** Returns the running `test` and its `file`. Each is "" if there is none, or if the runner is another. */
+function currentTest() {
+  followVitest();
+  return current;
+}
+
+/** Returns a value that changes whenever another test begins. It is cheaper than `currentTest`. */
+function testMarker() {
+  return globalThis.__vitest_worker__?.current ?? current;
+}
+
+module.exports = { currentTest, patchJest, testMarker };

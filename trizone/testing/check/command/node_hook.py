@@ -1,0 +1,118 @@
+"""Installs the hook for Node.js, which is in the folder `hook`, and exchanges settings and events with it."""
+
+from __future__ import annotations
+
+import os
+import shlex
+import shutil
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
+from pathlib import Path
+from typing import Final, Literal
+
+import msgspec
+import orjson
+
+from trizone.testing.check.model import Exchange
+from trizone.toolkit.local.aws_environment import (
+    DUMMY_KEY,
+    ENDPOINT_VARIABLES,
+    IGNORES_ENDPOINTS,
+    NO_OTHER_KEYS,
+    NODE_HOOK,
+    node_preload,
+)
+
+_SOURCES: Final = Path(__file__).with_name("hook")
+_NO_TASK_CACHE: Final = {"TURBO_FORCE": "false", "TURBO_CACHE": "local:,remote:", "NX_SKIP_NX_CACHE": "true"}
+"""Without these, a task runner would replay an earlier run, or cache a disturbed one, as TURBO_FORCE does."""
+_RESTORED: Final = (*ENDPOINT_VARIABLES, IGNORES_ENDPOINTS, *DUMMY_KEY, *NO_OTHER_KEYS, "AWS_REGION")
+"""The variables that the hook sets again if Turborepo has dropped them."""
+
+
+class HookEvent(msgspec.Struct):
+    """A line from the hook: either how a `test` has ended, or what became of the reply to a `request`.
+
+    `looked` says whether the code has read the reply's member for unfinished work, such as UnprocessedItems, and
+    `returned` whether it returns that to the test. A later event for a request replaces an earlier one.
+    """
+
+    test: str = ""
+    outcome: Literal["passed", "assertion", "crash", "error"] = "passed"
+    output: str = ""
+    request: str = ""
+    looked: bool = False
+    returned: bool = False
+
+
+class NodeHook:
+    """A copy of the hook in `folder`. A command with `environment` loads it. Sites are relative to `root`.
+
+    The copy finds its settings beside it, so it works wherever either NODE_OPTIONS or PATH arrives.
+    """
+
+    def __init__(self, folder: Path, root: Path, inherited: Mapping[str, str]) -> None:
+        self._folder = folder
+        self._root = root
+        self._events = folder / "events"
+        self._shims = folder / "bin"
+        self._shims.mkdir(parents=True)
+        for source in _SOURCES.glob("*.cjs"):
+            shutil.copyfile(source, folder / source.name)
+        main = folder / "main.cjs"
+        self._preloads = [node_preload({}, file)["NODE_OPTIONS"] for file in (NODE_HOOK, main)]
+        self.environment = {**inherited, **node_preload(inherited, main), **_NO_TASK_CACHE}
+        path = inherited.get("PATH", os.defpath)
+        if shutil.which("node", path=path):
+            self._write_shim()
+            self.environment["PATH"] = f"{self._shims}{os.pathsep}{path}"
+
+    def begin(self, planned: Sequence[str] | None, *, hides_failures: bool) -> None:
+        """Prepare a run of the `planned` tests, or of all. With `hides_failures`, Jest and Vitest end with code 0."""
+        self._events.write_bytes(b"")
+        settings = {
+            "root": str(self._root),
+            "events": str(self._events),
+            "planned": planned,
+            "hidesFailures": hides_failures,
+            "preloads": self._preloads,
+            "shims": str(self._shims),
+            "variables": {name: self.environment[name] for name in _RESTORED},
+        }
+        (self._folder / "settings.json").write_bytes(orjson.dumps(settings))
+
+    def events(self) -> list[HookEvent]:
+        """Return the events since `begin`."""
+        events = []
+        for line in self._events.read_bytes().splitlines():
+            with suppress(msgspec.DecodeError):  # a process was killed while it wrote
+                events.append(msgspec.json.decode(line, type=HookEvent))
+        return events
+
+    def _write_shim(self) -> None:
+        script = (_SOURCES / "node.sh").read_text()
+        script = script.replace("@PRELOADS@", shlex.join(self._preloads))
+        script = script.replace("@SHIMS@", shlex.quote(str(self._shims)))
+        shim = self._shims / "node"
+        shim.write_bytes(os.fsencode(script))
+        shim.chmod(0o700)
+
+
+def unknown_caller_lines(exchanges: Sequence[Exchange]) -> list[str]:
+    """Return a warning about the requests whose caller the hook has missed, or no lines if there are none."""
+    unknown = [each for each in exchanges if each.origin.is_unknown]
+    if not unknown:
+        return []
+    subject = "1 request has" if len(unknown) == 1 else f"{len(unknown):,} requests have"
+    example = min(f"{each.operation} on {each.table}" for each in unknown)
+    lines = [f"Warning: {subject} no known caller ({example}, for one), so no line is named and no read is confirmed."]
+    if any(each.origin.request for each in unknown):
+        lines.append(
+            "  A library probably sends on its own, or after long work. If your code calls it, use await there."
+        )
+    if not all(each.origin.request for each in unknown):
+        lines += [
+            "  The SDK is probably bundled, or a script replaces NODE_OPTIONS and starts Node by its full path.",
+            '  Leave @aws-sdk/* out of the bundle, or write NODE_OPTIONS="$NODE_OPTIONS ..." in the script.',
+        ]
+    return lines
