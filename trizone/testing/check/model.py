@@ -171,6 +171,12 @@ class Ending(NamedTuple):
     has_raised: bool
     result: Values
 
+    @property
+    def is_error(self) -> bool:
+        """Whether the function has raised, or has returned an HTTP status of an error."""
+        statuses = (text for path, text in self.result.items() if "status" in path.lower())
+        return self.has_raised or any(re.fullmatch(r"[45]\d\d", each) for each in statuses)
+
 
 @dataclass
 class RecordedRun:

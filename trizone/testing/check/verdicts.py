@@ -234,10 +234,12 @@ def _only_skips_a_revision(write: Exchange, retry: Exchange) -> bool:
 
 
 def _is_needless_error(case: Case, retry: Exchange) -> bool:
-    """Return whether the call has made its usual writes and no others, so that only its answer is wrong."""
+    """Return whether only the call's answer is wrong: it has made its usual writes, or has stopped with an error."""
     actual = len(written(rest_after(case.run, retry)))
     if not case.hit.origin.call:
         return case.has_failed and not actual
+    if not actual and (case.has_raised or any(each.is_error for each in case.endings()[:1])):
+        return True
     return all(len(written(rest_after(*twin))) == actual for twin in case.twins)
 
 

@@ -185,7 +185,7 @@ def judge_failed_write(calls: TwoCalls, refused: tuple[SourceLine, ...]) -> Site
     if calls.run.second_call != "ended" or not any(each.before != each.after for each in _final_effects(calls.second)):
         return None
     _, failed = calls.endings()
-    if failed is None or not _has_failed(failed) or calls.write_stacks or _writes_from(calls.second, refused):
+    if failed is None or not failed.is_error or calls.write_stacks or _writes_from(calls.second, refused):
         return None  # code that swallows the error has chosen to
     dynamodb = "throttled this write, after an earlier write of the same call had succeeded."
     code = "failed. When the call was repeated, it saw the earlier write, and never made this one."
@@ -245,12 +245,6 @@ def _is_bookkeeping(path: str, effect: ItemEffect) -> bool:
 
 def _is_number(text: str) -> bool:
     return text.removeprefix("-").replace(".", "", 1).isdigit()
-
-
-def _has_failed(ending: Ending) -> bool:
-    """Return whether a call has raised an error, or has returned an HTTP status that asks for a retry."""
-    statuses = (text for path, text in ending.result.items() if _OUTCOME.search(path))
-    return ending.has_raised or any(re.fullmatch(r"5\d\d|429", each) for each in statuses)
 
 
 def _has_other_answer(overlapping: TwoCalls, serial: TwoCalls) -> bool:
