@@ -1,4 +1,4 @@
-"""Programs that read and then write. A comment "may race" marks a line whose race is only possible."""
+"""Programs that read and then write. A comment "suspects race" marks a line whose race is only possible."""
 
 import asyncio
 import functools
@@ -110,6 +110,10 @@ def rename():
     put(get("a") | {"name": "fern"})  # finds race
 
 
+def rename_unless_archived():
+    table.put_item(Item=get("a") | {"name": "fern"}, ConditionExpression=Attr("archived").not_exists())  # finds race
+
+
 def mark_if_it_exists():
     if get("a"):
         values = {":x": 1}
@@ -134,7 +138,7 @@ def tag_atomically():
 def remove():
     if not get("a"):
         return False
-    table.delete_item(Key=key("a"))  # may race
+    table.delete_item(Key=key("a"))  # suspects race
     return True
 
 
@@ -165,7 +169,7 @@ def get_or_create_a_secret():
 def fill_a_cache():
     item = get("cached")
     if not item:
-        item = key("cached") | {"value": 42, "at": time.time_ns()}
+        item = key("cached") | {"errors": 0, "at": time.time_ns()}
         put(item)
     return item
 
@@ -179,7 +183,7 @@ def redeem_a_code():
 def ship():
     if not get("shipped"):
         put(key("shipped"))
-        put(key("invoice"))  # may race
+        put(key("invoice"))  # suspects race
 
 
 def ship_safely():
@@ -189,5 +193,14 @@ def ship_safely():
 
 
 ADDERS = [value for name, value in globals().items() if name.startswith("add_")]
-CHANGERS = [rename, mark_if_it_exists, mark_or_create, tag, tag_atomically, remove, redeem_a_code]
+CHANGERS = [
+    rename,
+    rename_unless_archived,
+    mark_if_it_exists,
+    mark_or_create,
+    tag,
+    tag_atomically,
+    remove,
+    redeem_a_code,
+]
 CREATORS = [value for name, value in globals().items() if name.startswith(("create_", "get_or", "fill_", "ship"))]

@@ -79,8 +79,7 @@ def register_with_a_marker(email):
 def join_and_count(email):
     table.put_item(Item=key("user", email) | {"email": email})
     table.put_item(Item=key("joined", "log"))
-    condition = Key("email").eq(email)
-    return table.query(IndexName="by-email", KeyConditionExpression=condition)["Count"]  # finds stale-read short-page
+    return table.query(IndexName="by-email", KeyConditionExpression=Key("email").eq(email))["Count"]  # finds stale-read
 
 
 def ship_unless_held():

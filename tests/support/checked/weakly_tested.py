@@ -30,8 +30,13 @@ def one_deleted():
     return True
 
 
-def one_written():
-    client.batch_write_item(RequestItems=puts("z"))  # finds unprocessed
+def one_written(wanted=("z",)):
+    client.batch_write_item(RequestItems=puts(wanted))  # finds unprocessed
+    return True
+
+
+def one_and_never_more():
+    client.batch_write_item(RequestItems=puts("z"))  # suspects unprocessed
     return True
 
 

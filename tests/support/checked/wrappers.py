@@ -87,6 +87,20 @@ def count_by_adding():
     update("ADD n :n", 1)  # finds lost-reply
 
 
+def increment(expression="ADD n :n"):
+    update(expression, 1)  # finds lost-reply
+
+
+def count_by_default():
+    increment()
+
+
+def count_with_all_locals(pk="p", sk="a", n=1):
+    item = locals()
+    load("b")
+    table.put_item(Item=item)
+
+
 def count_or_raise():
     transact(INCREMENT)
 

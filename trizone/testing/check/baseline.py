@@ -83,25 +83,28 @@ class Baseline:
             return
         files = self._files[entry.file]
         places = route.places if entry.fingerprint or entry.kind == "race" else route.places[:1]
-        for place, executed in zip(places, route.executed, strict=False):
-            is_in_function = place.function == entry.function and not files.isdisjoint((place.file, executed.file))
-            if is_in_function and self._may_have_text(entry, place):
+        for depth, (place, executed) in enumerate(zip(places, route.executed, strict=False)):
+            if place.function != entry.function or files.isdisjoint((place.file, executed.file)):
+                continue
+            has_text = entry.fingerprint in ("", self._sources.fingerprint(place))
+            if has_text or (depth <= route.depth and self._may_be_edited(entry, place)):
                 yield place
 
-    def _may_have_text(self, entry: _ListedSite, place: CallSite) -> bool:
-        """Return whether the place has the entry's text, or may be that call after an edit."""
-        if entry.fingerprint in ("", self._sources.fingerprint(place)):
-            return True
+    def _may_be_edited(self, entry: _ListedSite, place: CallSite) -> bool:
+        """Return whether the entry's text has left the file, so that its function's name must identify the call."""
         is_named = bool(entry.function) and not entry.function.endswith(">")
         return is_named and entry.fingerprint not in self._sources.fingerprints(place.file)
 
 
 def _distance(entry: _ListedSite, route: CallRoute, site: CallSite) -> tuple[bool, bool, int]:
     """Return how unlike a site and an entry are: by expression, then by test, and then by line."""
-    found = route.finding
-    expression = found.exchange.expression if found else ""
-    test = (found.trial.test or found.exchange.origin.test) if found else ""
-    return expression != entry.expression, test != entry.test, abs(site.line - entry.line)
+    lines = abs(site.line - entry.line)
+    if route.finding is None:  # a comment accepts it, so it takes an entry only if that names its very line
+        return lines > 0 or bool(entry.test), lines > 0, lines
+    trial, exchange, _, _ = route.finding
+    if not entry.test:  # an accepted site has no details
+        return False, False, lines
+    return exchange.expression != entry.expression, (trial.test or exchange.origin.test) != entry.test, lines
 
 
 def _read_entries(path: Path) -> list[_ListedSite]:

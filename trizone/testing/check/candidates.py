@@ -15,6 +15,7 @@ An `Exchange` is a recorded request with its reply. The rules below depend on th
 
 from __future__ import annotations
 
+import re
 from collections import Counter
 from collections.abc import Iterator
 from dataclasses import replace
@@ -40,6 +41,7 @@ LOOK_BACK: Final = 50
 """How many requests before a read are searched for the write that it could miss."""
 OCCURRENCES_MAX: Final = 200
 """The most requests of one site in one test that are considered."""
+_UNIQUE_INDEX: Final = re.compile(r"index \S*(?:email|slug|token|hash|phone|username)", re.IGNORECASE)
 NO_WRITE_BEFORE: Final = "no test reads here just after the application's own write"
 
 DecidingReads: TypeAlias = dict[tuple[CallSite, str], Exchange]
@@ -122,17 +124,16 @@ def _known_wrappers(kind: Kind, exchange: Exchange) -> int:
 
 
 def aimed_by_content(trial: Trial, first: Exchange, undisturbed: RecordedRun) -> Trial:
-    """Return the trial so that it finds its request among parallel ones, whose order varies.
+    """Return the trial so that it finds its page or batch among parallel ones, whose order varies.
 
-    `first` is that request in the test's first run. If its content varies too, a page or batch is found by trying all.
+    `first` is that request in the test's first run. If its content varies too, the trial tries all of its call.
     """
     matching = [each for each in undisturbed.exchanges if trial.matches(each)]
-    if len(matching) < 2 or not first.origin.is_parallel:
+    if trial.kind not in ("short-page", "unprocessed") or len(matching) < 2:
         return trial
-    equal = sum(each.digest == first.digest for each in matching)
-    if equal == 1:
+    if sum(each.digest == first.digest for each in matching) == 1:
         return replace(trial, digest=first.digest)
-    if trial.kind not in ("short-page", "unprocessed") or trial.occurrence >= len(matching):
+    if not first.origin.is_parallel or trial.occurrence >= len(matching):
         return trial
     calls = [each.origin.call for each in matching]
     call = calls[trial.occurrence]
@@ -174,10 +175,15 @@ def _page_offers(each: Exchange, rest: list[Exchange]) -> Iterator[_FaultOffer]:
         yield _FaultOffer("short-page", "empty-page", score)
     if each.rows > 1:
         yield _FaultOffer("short-page", "short-page", score)
-    elif each.rows and each.origin.file and not each.has_whole_key and each.operation != "ExecuteStatement":
+    elif each.rows and each.origin.file and not _seeks_one_item(each) and each.operation != "ExecuteStatement":
         yield _FaultOffer("short-page", ONLY_ITEM)
     else:
         yield _FaultOffer("short-page", reason="no test reads two or more items")
+
+
+def _seeks_one_item(page: Exchange) -> bool:
+    """Return whether a request names a whole key, or a key of an index whose name suggests unique values."""
+    return page.has_whole_key or (page.operation == "Query" and bool(_UNIQUE_INDEX.match(page.expression)))
 
 
 def _hidden_write(exchanges: list[Exchange], position: int) -> int | None:

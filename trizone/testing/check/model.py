@@ -72,6 +72,8 @@ class Origin:
     """How many of them are known to return the whole reply. Under pytest, a trial finds that out instead."""
     is_unknown: bool = False
     """Whether a hook should have named the caller but has not. The request may be the test's or the application's."""
+    is_sized_by_caller: bool = False
+    """Whether the size of a batch seems to follow from an argument, and so is not fixed."""
     is_parallel: bool = False
     """Whether the call has handed the request to a task or thread, so that its order among the others may vary."""
     is_second_call: bool = False
@@ -108,6 +110,8 @@ class ItemEffect:
     """By changed attribute, its new and its old value as DynamoDB JSON. Missing and long values are ""."""
     assigned: list[str] | None
     """The attributes that an update names. None means that the write replaces the whole item."""
+    conditioned: list[str]
+    """The attributes that its condition names."""
     undoes_rival: bool = False
     """Whether the trial's `RivalWrite` to this item has no effect any more."""
 
@@ -210,6 +214,8 @@ class RivalWrite:
     """The line at which the application makes such a write."""
     test: str = ""
     """A test that reaches the `author`."""
+    is_conditional: bool = False
+    """Whether the `author` has a condition, which might spare this item."""
     position: int = 0
     """The item's position among those that the trial's request reads or writes."""
 

@@ -212,6 +212,9 @@ class TrialSearch:
             _drop_made_up_trials(target.routes)  # the blamed line has a loop, whoever calls it
         elif trial.fault in MADE_UP:
             _drop_made_up_trials([route])
+        if trial.fault == ONLY_ITEM and not (likely or is_followed or run.looked.get(case.hit.origin.request)):
+            route.exercised -= 1
+            route.failure = "no test reads two or more items, and a copy of the only one changed nothing"
         if is_followed and trial.fault == "unprocessed" and self._is_pytest and target.exercised == 1:
             # The code sends the rest again. The next trial shows whether it ever gives up in silence.
             route.waiting.append(waiting._replace(rank=(), trial=replace(trial, fault=STUCK_BATCH)))
@@ -228,12 +231,13 @@ class TrialSearch:
             after = runs[trial.test]
             route.is_paused = False
             if after.outcome != before.outcome:
-                route.exercised -= 1
+                route.exercised = max(0, route.exercised - 1)
                 route.failure = FAILS_AGAIN
                 continue
             case = Case(trial, run, before, after)
             self.routes.blame_callers(route, case.wrappers)
             if verdict := judge(case):
+                route.exercised = max(1, route.exercised)
                 route.note(SiteFinding(trial, case.hit, verdict, run.output))
 
     def _rerun(self, runner: Runner, plan: Plan) -> Mapping[str, RecordedRun]:

@@ -12,7 +12,7 @@ from __future__ import annotations
 import json
 import os
 import re
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Iterator
 from pathlib import Path
 from typing import Final, NamedTuple
 
@@ -58,10 +58,12 @@ class CheckSession:
         self._baseline = Baseline(options.baseline, options.root, self._sources)
         self._accepted: dict[CallRoute, CallSite] = {}  # each with the line that accepts it
         self._commented: list[CallRoute] = []
+        self._request_lines: set[str] = set()
         self._warnings: list[str] = []
 
     def run(self, runner: Runner, on_progress: Callable[[int, int], None]) -> None:
         """Check the sites that are selected and not accepted."""
+        self._request_lines = set(map(str, self.search.sites))
         self._routes.blame_callers_of_shared_reads()
         listed = set(self._baseline.take_certain(self._routes.active))
         selected = [each for each in self._routes.active if self._is_selected(each, each.depth_max)]
@@ -76,7 +78,8 @@ class CheckSession:
         routes = [each for each in self._routes.active if self._is_selected(each, each.depth)]
         # Entries that fit several sites go to those that have turned out to need one.
         listed = self._baseline.likeliest([*(each for each in routes if each.finding), *self._commented])
-        accepted = _passing_through(routes, set(listed)) | self._accepted
+        commented = {route: place for route in routes if (place := self._commented_place(route))}
+        accepted = commented | _passing_through(routes, set(listed)) | self._accepted
         covered = {each.executed[0] for each in (*routes, *accepted)}
         others = set() if self.options.only else set(map(self._sources.original, self.search.sites - covered))
         return CheckReport(
@@ -124,14 +127,23 @@ class CheckSession:
         """Return whether `only` names the route's kind, one of its lines, or a file up to the blamed line's `depth`."""
         if not self.options.only:
             return True
-        places = {str(each) for each in (*route.places, *route.executed)}
+        places = {str(each) for pair in self._nameable(route, depth) for each in pair}
         places |= {each.file or each.table for each in (*route.places[: depth + 1], *route.executed[: depth + 1])}
         names = {route.kind, *places, *(f"{route.kind}@{place}" for place in places)}
         return any(each.removeprefix("./") in names for each in self.options.only)
 
+    def _nameable(self, route: CallRoute, depth: int) -> Iterator[tuple[CallSite, CallSite]]:
+        """Yield the lines that stand for the route, in the source and as executed.
+
+        Beyond the blamed line's `depth`, a line that sends a request of its own stands only for that.
+        """
+        for position, (place, executed) in enumerate(zip(route.places, route.executed, strict=True)):
+            if position <= depth or str(executed) not in self._request_lines:
+                yield place, executed
+
     def _commented_place(self, route: CallRoute) -> CallSite | None:
         """Return the route's first line whose comment accepts its kind. Warn of unknown kinds in comments."""
-        for place, executed in zip(route.places, route.executed, strict=True):
+        for place, executed in self._nameable(route, route.depth):
             for comment in (*self._sources.comments(place), *self._sources.comments(executed)):
                 kinds = {_KIND_OF_FAULT.get(word, word) for word in comment.replace(",", " ").split()}
                 if unknown := kinds.difference(KINDS):

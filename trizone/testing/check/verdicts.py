@@ -84,7 +84,19 @@ def _unprocessed(case: Case) -> SiteVerdict | None:
     if not lost:
         return _after_following(case, "a batch in parts gives another result", dynamodb)
     code = "never sent them again." if last is hit else f"sent them again, but gave up on {len(lost)} in silence."
-    return _dropped(case, last, "the rest of a batch is never sent", dynamodb, code)
+    verdict = _dropped(case, last, "the rest of a batch is never sent", dynamodb, code)
+    # DynamoDB processes at least one item each time, so a batch that cannot grow needs only as many attempts.
+    if verdict and last.fault == STUCK_BATCH and not _may_grow(case):
+        return verdict._replace(is_confirmed=False, code=f"{verdict.code} That matters only for a larger batch.")
+    return verdict
+
+
+def _may_grow(case: Case) -> bool:
+    """Return whether the size of the disturbed batch follows from an argument, or from a page that its call read."""
+    origin = case.hit.origin
+    earlier = case.run.exchanges[: position_of(case.run, case.hit)]
+    pages = (each for each in earlier if each.group == "page" and each.origin.call == origin.call)
+    return origin.is_sized_by_caller or any(each.rows >= len(case.hit.keys) for each in pages)
 
 
 def _short_page(case: Case) -> SiteVerdict | None:
@@ -124,7 +136,7 @@ def _only_item(case: Case) -> SiteVerdict | None:
         return verdict._replace(is_confirmed=is_clear, effect=effect + "the code went on to handle both.")
     if case.has_more_results():
         return verdict._replace(is_confirmed=is_clear, effect=effect + "the call's result included both.")
-    if case.run.outcome == "assertion" and not case.endings():
+    if case.run.outcome == "assertion" and case.has_failed and not case.has_other_result:
         return verdict._replace(is_confirmed=False, effect=effect + f"it failed: {case.run.failure}")
     return None
 

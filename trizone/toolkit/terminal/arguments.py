@@ -44,6 +44,8 @@ SHARED_OPTIONS = (
     "--sam-env",
     "--pytest",
     "--ci",
+    "--sarif",
+    "--fail-on-race",
 )
 """Options that some commands gained after a release. An abbreviation means one only if it fits no other option."""
 FIRST_OPTIONS = ("--ephemeral", "--credentials", "--data", "--help", "--nodes-per-zone", "--port", "--tls")

@@ -26,13 +26,14 @@ def test_counting(filled):
 @pytest.mark.parametrize("name", ["wrappers", "weakly_tested"])
 def test_bugs_are_found_behind_wrappers_and_weak_tests(tmp_path, name):
     checked = check(tmp_path, f"{name}_tests.py")
-    assert (checked.findings(), checked.findings(confirmed=False)) == (marked(f"{name}.py"), set()), checked.output
+    assert checked.findings() == marked(f"{name}.py"), checked.output
+    assert checked.findings(confirmed=False) == marked(f"{name}.py", verb="suspects"), checked.output
 
 
 def test_races_are_found_unless_something_guards_them_and_fail_no_check(tmp_path):
     checked = check(tmp_path, "races_tests.py", "--trizone-only=race")
     assert checked.findings() == marked("races.py"), checked.output
-    assert checked.findings(confirmed=False) == marked("races.py", verb="may"), checked.output
+    assert checked.findings(confirmed=False) == marked("races.py", verb="suspects"), checked.output
     assert (checked.code, checked.report["not_exercised"]) == (0, [])
     steps = [step.split()[0::2][:2] for step in checked.report["findings"][0]["steps"]]
     assert steps == [["A", "GetItem"], ["B", "GetItem"], ["B", "PutItem"], ["A", "PutItem"]]
@@ -40,7 +41,7 @@ def test_races_are_found_unless_something_guards_them_and_fail_no_check(tmp_path
 
 @pytest.mark.slow
 def test_a_race_with_another_tests_write_is_repeated_and_can_fail_the_check(tmp_path):
-    first = check(tmp_path, "races_tests.py", "-k", "rename or add_atomically", "--trizone-only=race")
+    first = check(tmp_path, "races_tests.py", "-k", "rename_unless or add_atomically", "--trizone-only=race")
     (found,) = first.report["findings"]
     repeated = check(tmp_path, *shlex.split(found["repeat"])[2:], "--trizone-fail-on-race")
     assert (repeated.code, repeated.report["findings"]) == (1, [found]), repeated.output

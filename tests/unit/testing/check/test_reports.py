@@ -14,7 +14,7 @@ WRAPPER = SourceLine("db.py", 1, "update")
 
 def run_of(stack, behaviour, is_disturbed):
     """One write with this stack. After a lost reply, its retry "doubles", "fails" or "is safe"."""
-    origin = Origin("", *stack[0], callers=tuple(stack[1:]), forwarders=len(stack) - 1)
+    origin = Origin("", *stack[0], callers=tuple(stack[1:]), forwarders=stack.count(WRAPPER))
 
     def write(**reply):
         site = CallSite(*stack[0], operation="UpdateItem")
@@ -78,6 +78,18 @@ def test_an_entry_follows_an_edit_of_its_call_in_a_named_function(tmp_path):
     known = save(tmp_path / "known.json", json.dumps(checked(tmp_path, at(1, function="charge"))))
     save(tmp_path / "app.py", "add(2)\n")
     assert places(checked(tmp_path, at(1, function="charge"), baseline=known), "accepted") == ["app.py:1"]
+
+
+def test_accepting_a_lines_own_request_hides_nothing_in_the_functions_that_it_calls(tmp_path):
+    own = at(1, function="handle")
+    inner = at(1, function="handle", through=[SourceLine("inner.py", 7, "charge")])
+    save(tmp_path / "app.py", "add(charge())  # trizone: accept\n")
+    report = checked(tmp_path, own, inner)
+    assert places(report) == ["inner.py:7"]
+    assert places(checked(tmp_path, own, inner, only=("app.py:1",))) == []
+    known = save(tmp_path / "known.json", json.dumps(report | {"findings": []}))
+    save(tmp_path / "app.py", "charge()\n")
+    assert places(checked(tmp_path, inner, baseline=known)) == ["inner.py:7"]
 
 
 def test_an_old_entry_accepts_one_finding_even_if_correct_code_has_taken_its_line(tmp_path):

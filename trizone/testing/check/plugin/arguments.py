@@ -11,7 +11,9 @@ from typing import Any, Final
 
 DECISIVE: Final = (
     "UpdateExpression",
+    "AttributeUpdates",
     "ConditionExpression",
+    "Expected",
     "Statement",
     "TransactItems",
     "TransactStatements",
@@ -22,7 +24,7 @@ DECISIVE: Final = (
     "Key",
 )
 """The members of a request that say what it does. The first that it has counts as its expression."""
-DEPTH_MAX: Final = 8
+DEPTH_MAX: Final = 20
 MEMBERS_MAX: Final = 50
 
 
@@ -37,7 +39,7 @@ def forwarders(frames: Sequence[FrameType], request: Mapping[str, Any]) -> int:
 def _was_given(name: str, expression: object, frame: FrameType) -> bool:
     """Return whether the expression is an argument of the frame, or is in one, and was not put there by its code."""
     constants = frame.f_code.co_consts
-    if any(each is expression for each in constants):
+    if any(each is expression for each in (*constants, *_defaults(frame))):
         return False
     for argument in _arguments(frame).values():
         if argument is expression:
@@ -49,8 +51,38 @@ def _was_given(name: str, expression: object, frame: FrameType) -> bool:
     return False
 
 
+def _defaults(frame: FrameType) -> tuple[object, ...]:
+    """Return the default arguments of the frame's function, if its module or its class has it under its name."""
+    name = frame.f_code.co_name
+    method = inspect.getattr_static(type(_arguments(frame).get("self")), name, None)
+    function = method or frame.f_globals.get(name)
+    if type(function) is not FunctionType:
+        return ()
+    return (*(function.__defaults__ or ()), *(function.__kwdefaults__ or {}).values())
+
+
+def is_sized_by_caller(frames: Sequence[FrameType], request: Mapping[str, Any]) -> bool:
+    """Return whether the request is a batch, and some frame's argument has as many members, and so may have more."""
+    parts = request.get("RequestItems")
+    if type(parts) is not dict:
+        return False
+    members = (each.get("Keys") if isinstance(each, dict) else each for each in parts.values())
+    size = sum(len(each) for each in members if isinstance(each, list | tuple))
+    choosers = frames[min(forwarders(frames, request), len(frames) - 1) :]
+    values = [value for frame in choosers for value in _arguments(frame).values()]
+    lists = [each for value in values if type(value) is dict for each in value.values() if type(each) is list]
+    return any(type(each) in (list, tuple, set, dict, range, str) and len(each) == size for each in (*values, *lists))
+
+
+def can_be_read(frame: FrameType) -> bool:
+    """Return whether reading the frame's variables is safe. Before Python 3.13 it refills what `locals()` returned."""
+    return "locals" not in frame.f_code.co_names
+
+
 def _arguments(frame: FrameType) -> dict[str, Any]:
     """Return the present values of the frame's parameters."""
+    if not can_be_read(frame):
+        return {}
     names, rest, keywords = inspect.getargs(frame.f_code)
     values = frame.f_locals
     return {name: values.get(name) for name in (*names, rest, keywords) if name}
@@ -58,15 +90,20 @@ def _arguments(frame: FrameType) -> dict[str, Any]:
 
 def copied_arguments(frame: FrameType) -> dict[str, Any]:
     """Return the frame's arguments, with copies of plain containers. Other objects, such as locks, stay shared."""
-    return {name: _copied(value, DEPTH_MAX) for name, value in _arguments(frame).items()}
+    return dict(_copied(_arguments(frame), DEPTH_MAX, {}))
 
 
-def _copied(value: Any, depth: int) -> Any:
-    if depth and type(value) is dict:
-        return {name: _copied(each, depth - 1) for name, each in list(value.items())}
-    if depth and type(value) in (list, tuple, set):
-        return type(value)(_copied(each, depth - 1) for each in list(value))
-    return value
+def _copied(value: Any, depth: int, copies: dict[int, Any]) -> Any:
+    """Copy nested containers, each once. A reference back to an enclosing one leads to its original."""
+    if not depth or type(value) not in (dict, list, tuple, set):
+        return value
+    if id(value) not in copies:
+        copies[id(value)] = value
+        if type(value) is dict:
+            copies[id(value)] = {name: _copied(each, depth - 1, copies) for name, each in list(value.items())}
+        else:
+            copies[id(value)] = type(value)(_copied(each, depth - 1, copies) for each in list(value))
+    return copies[id(value)]
 
 
 def same_call(frame: FrameType, arguments: Mapping[str, Any]) -> Callable[[], Any]:

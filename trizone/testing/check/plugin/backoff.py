@@ -6,10 +6,11 @@ An exponential backoff over a dozen attempts would take minutes.
 from __future__ import annotations
 
 import asyncio
+import sys
 import time
-from collections.abc import Callable, Iterable
+from collections.abc import Callable
 from functools import partial
-from types import FrameType
+from types import ModuleType
 from typing import Any, Final
 
 SLEEP_S: Final = 0.001
@@ -23,9 +24,11 @@ class ShortBackoff:
         self._is_retrying = is_retrying
         self._patched: list[tuple[dict[str, Any], partial[Any]]] = []
 
-    def begin(self, frames: Iterable[FrameType]) -> None:
-        """Replace `sleep` in `time`, in `asyncio` and in the frames' modules, unless a test has replaced it."""
-        for names in (vars(time), vars(asyncio), *(each.f_globals for each in frames)):
+    def begin(self) -> None:
+        """Replace `sleep` in every module that has it, unless a test has replaced it."""
+        if self._patched:
+            return
+        for names in [vars(each) for each in list(sys.modules.values()) if type(each) is ModuleType]:
             if any(names.get("sleep") is each for each in _SLEEPS):
                 names["sleep"] = partial(self._sleep, names["sleep"])
                 self._patched.append((names, names["sleep"]))

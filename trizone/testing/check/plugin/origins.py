@@ -18,12 +18,11 @@ from copy import deepcopy
 from functools import partial
 from itertools import count
 from json import dumps
-from threading import current_thread, main_thread
 from types import FrameType
 from typing import Any, Final, Literal, TypeAlias
 
 from trizone.testing.check.model import FAILED_WRITE, REMAINDERS, SECOND_CALL, Ending, Origin, Trial
-from trizone.testing.check.plugin.arguments import forwarders
+from trizone.testing.check.plugin.arguments import forwarders, is_sized_by_caller
 from trizone.testing.check.plugin.backoff import ShortBackoff
 from trizone.testing.check.plugin.call_sites import CallerFrame, CallSites, qualified_name, stack_of
 from trizone.testing.check.plugin.results import ReturnWatch, WatchedReply
@@ -113,7 +112,7 @@ class Origins:
         if callers := self._callers():
             outermost = callers[0]
             innermost, *outer = stack_of(callers)
-            parameters = _PARAMETERS.get()
+            parameters = _PARAMETERS.get() or {}
             frames = [each.frame for each in reversed(callers)]
             request = str(next(self._numbers))
             call = self._calls.setdefault(outermost.frame, request)
@@ -128,8 +127,9 @@ class Origins:
                 trigger=trigger,
                 port=port,
                 callers=tuple(outer),
-                forwarders=forwarders(frames, parameters) if isinstance(parameters, dict) else 0,
-                is_parallel=bool(_STARTED_BY.get()) or current_thread() is not main_thread(),
+                forwarders=forwarders(frames, parameters),
+                is_sized_by_caller=is_sized_by_caller(frames, parameters),
+                is_parallel=bool(_STARTED_BY.get()),
                 is_second_call=self.second_call is not None and outermost.frame in self.second_call.frames,
             )
             if self._returns is not None:
@@ -201,7 +201,7 @@ class Origins:
         frames = self._stacks[request]
         if reply.get("UnprocessedItems") or reply.get("UnprocessedKeys"):
             self._retrying = frames[0]
-            self._backoff.begin(frames)
+            self._backoff.begin()
         elif not _STARTED_BY.get():  # otherwise a parallel batch may still be unfinished
             self._retrying = None
         if not any(map(reply.get, REMAINDERS)):

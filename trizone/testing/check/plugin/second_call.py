@@ -20,7 +20,7 @@ from typing import Any, Final, Literal
 
 from trizone.cluster.system.processes import raise_in_thread
 from trizone.testing.check.model import SourceLine, Trial
-from trizone.testing.check.plugin.arguments import copied_arguments, same_call
+from trizone.testing.check.plugin.arguments import can_be_read, copied_arguments, same_call
 from trizone.testing.check.plugin.call_sites import CallerFrame, stack_of
 
 IN_SECOND_CALL: Final = ContextVar["SecondCall | None"]("trizone_second_call", default=None)
@@ -85,7 +85,7 @@ class SecondCall:
         return any(each.file.endswith(name) for each in self._stack)
 
     def _capture(self, frame: FrameType) -> None:
-        if frame not in self._entered and len(self._entered) < CAPTURED_MAX:
+        if frame not in self._entered and can_be_read(frame) and len(self._entered) < CAPTURED_MAX:
             self._entered[frame] = copied_arguments(frame), _now()
 
     def before_request(self, client: Any, operation: str, callers: list[CallerFrame]) -> Callable[[], Any] | None:

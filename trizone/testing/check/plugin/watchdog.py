@@ -80,6 +80,8 @@ def interrupting_on_termination() -> Iterator[None]:
     owner = getpid()
 
     def interrupt(number: int, _frame: FrameType | None) -> None:
+        if signal.getsignal(number) is not interrupt:
+            return  # the application's own handler has called its predecessor
         signal.signal(number, signal.SIG_DFL)
         if getpid() != owner:  # a test's forked child must end as it would without the check
             signal.raise_signal(number)

@@ -20,7 +20,7 @@ from trizone.testing.check.targets import SiteTarget, WaitingTrial
 EXPERIMENTS_MAX: Final = 3
 """How many tests are tried for one site."""
 CHANGED: Final = "its requests changed in the rerun"
-NOT_REPEATABLE: Final = "the call cannot be made a second time"
+NOT_REPEATABLE: Final = "the call cannot be made a second time, or fails in another thread"
 
 
 class RaceExperiments:
@@ -40,16 +40,18 @@ class RaceExperiments:
             route = waiting.route
             route.waiting = [each for each in route.waiting if each is not waiting]
             calls = TwoCalls.of(self._rerun(waiting.trial))
-            if calls is None or not (calls.second or calls.run.second_call == "blocked"):
+            if calls is None or not calls.is_repeatable:
                 route.failure = CHANGED if calls is None else NOT_REPEATABLE
                 continue
-            tried.add(_use(waiting))
             route.exercised += 1
             for trial, verdict in self._verdicts(waiting.trial, calls):
                 if verdict is not None:
                     route.note(SiteFinding(trial, waiting.exchange, verdict, output=""))
                     if verdict.is_confirmed:
                         break
+            # With other data, another test may confirm what is only possible in this one.
+            if route.finding is None or not any(each.changes for each in waiting.exchange.effects):
+                tried.add(_use(waiting))
         for route in target.routes:
             route.waiting = []
 

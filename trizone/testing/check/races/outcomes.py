@@ -54,6 +54,16 @@ class TwoCalls(NamedTuple):
         return cls(run, hit, first, [each for each in run.exchanges if each.origin.is_second_call])
 
     @property
+    def is_repeatable(self) -> bool:
+        """Whether the second call has come as far as the first, or was stopped by a lock or by DynamoDB's data."""
+        if self.run.second_call == "blocked" or any(each.writes for each in self.second):
+            return True
+        if not self.second:
+            return False
+        _, ending = self.endings()
+        return ending is None or not ending.is_error
+
+    @property
     def is_protected(self) -> bool:
         """Whether something has kept one call from its write: a lock the second, or a condition the first."""
         if self.run.second_call != "ended" or self.hit.error or not _writes_from(self.second, self.hit.stack):
@@ -159,7 +169,7 @@ def judge_rival_write(rival: RivalWrite, overlapping: TwoCalls, serial: TwoCalls
         title = "a deleted item comes back"
         action = "deletes the item"
         code = "wrote the item back. If the delete comes first, the item stays deleted."
-        is_confirmed = not serial.write_stacks
+        is_confirmed = not (serial.write_stacks or rival.is_conditional)
     elif rival.action == "member":
         if not writes_in_turn:
             return None  # it may have refused the made-up member
@@ -277,7 +287,7 @@ def _answer(ending: Ending) -> tuple[object, ...]:
             and "cache" not in path.lower()
             and (text == "True" or is_word or _OUTCOME.search(path))
         ):
-            signs.add((path, text))
+            signs.add((path, text.removeprefix("Decimal('").removesuffix("')")))  # boto3 reads any number as that
     return ending.has_raised, _is_empty(ending), signs
 
 

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Iterator
+from dataclasses import replace
 from typing import Final
 
 from trizone.testing.check.model import Exchange, ItemEffect, RecordedRun, RivalWrite, is_time, joint_depth
@@ -33,26 +34,30 @@ class KnownWrites:
                 read = reads.get(write.origin.request)
                 depth = joint_depth(write, read) if read else min(write.origin.forwarders, len(write.origin.callers))
                 file, line, _ = write.stack[depth]
+                rival = RivalWrite(
+                    "change", author=f"{file}:{line}", test=test, is_conditional=write.condition == "other"
+                )
                 for effect in write.effects:
-                    self._add(effect, f"{file}:{line}", test, follows_read=read is not None)
+                    self._add(effect, rival, follows_read=read is not None)
 
-    def _add(self, effect: ItemEffect, author: str, test: str, *, follows_read: bool) -> None:
+    def _add(self, effect: ItemEffect, rival: RivalWrite, *, follows_read: bool) -> None:
+        """Remember a variant of the rival for each thing that the effect has done."""
         known = self._writes[effect.entity]
         names = frozenset(effect.names)
         if len(known) >= KNOWN_MAX:
             return
         if effect.before and not effect.after:
-            known.setdefault(("", names), RivalWrite("delete", author=author, test=test))
+            known.setdefault(("", names), replace(rival, action="delete"))
         if follows_read or effect.assigned is not None:  # a blind put is more likely a test's way to set up an item
             for name, values in effect.changes.items():
-                known.setdefault((name, names), RivalWrite("change", name, tuple(values), author, test))
+                known.setdefault((name, names), replace(rival, attribute=name, values=tuple(values)))
 
     def rivals(self, write: Exchange, effect: ItemEffect) -> Iterator[RivalWrite]:
         """Yield the writes that this one might undo.
 
-        There are none for a real condition, because the application's own rival would also raise a version number.
+        There are none if its condition may test a version, which the application's own rival would change as well.
         """
-        if write.condition == "other" or not (effect.before and effect.after):
+        if not (effect.before and effect.after) or any(_may_be_version(name, effect) for name in effect.conditioned):
             return
         grown = [name for name, values in effect.changes.items() if _is_resized(name, values, effect)]
         if grown:
@@ -64,6 +69,11 @@ class KnownWrites:
         yield from sorted(changes, key=lambda each: any(map(is_time, each.values)))[:CHANGES_TRIED]
         if delete and not write.condition:
             yield delete
+
+
+def _may_be_version(name: str, effect: ItemEffect) -> bool:
+    value = effect.before.get(name, "")
+    return name in effect.changes or (name in effect.names and (is_time(value) or value.isdigit()))
 
 
 def _is_resized(name: str, values: list[str], effect: ItemEffect) -> bool:

@@ -18,6 +18,7 @@ CALLS_MAX: Final = 100
 """How many calls of one test are searched."""
 REQUESTS_MAX: Final = 200
 """How many requests of one call are searched."""
+PARALLEL: Final = "one call makes this write in several threads or tasks"
 
 
 class RaceWindow(NamedTuple):
@@ -75,6 +76,9 @@ def race_candidates(test: str, run: RecordedRun) -> Iterator[Candidate]:
         first_by_stack = {each.write.stack: each for each in reversed(windows)}  # a loop needs only one
         for read, write, _, _ in reversed(first_by_stack.values()):
             depth = joint_depth(write, read)
+            if write.origin.is_parallel and sum(each.stack == write.stack for each in call) > 1:
+                yield Candidate("race", write, reason=PARALLEL, depth=depth, depth_max=depth)
+                continue
             score = 1 + any(each.changes for each in write.effects)
             yield Candidate("race", write, second_call.aimed_at(run, write), score, depth=depth, depth_max=depth)
         if gap := _gap(call, windows):

@@ -109,7 +109,10 @@ def _effect(
         changed = [name for name in sorted(before | after) if before.get(name) != after.get(name)]
         changes = {name: [_as_json(after.get(name)), _as_json(before.get(name))] for name in changed}
     names = sorted(before.keys() - key_names)
-    return ItemEffect(key, entity, names, values_of(before), values_of(after), changes, _assigned(action))
+    is_put = "Item" in action or "RequestItems" in action
+    assigned = None if is_put else _words(action, "UpdateExpression", legacy="AttributeUpdates")
+    conditioned = _words(action, "ConditionExpression", legacy="Expected")
+    return ItemEffect(key, entity, names, values_of(before), values_of(after), changes, assigned, conditioned)
 
 
 def _as_json(value: AttributeValue | None) -> str:
@@ -117,10 +120,8 @@ def _as_json(value: AttributeValue | None) -> str:
     return text.decode() if len(text) <= VALUE_BYTES_MAX else ""
 
 
-def _assigned(action: dict[str, Any]) -> list[str] | None:
-    """Return the words of an update, which include the attributes that it assigns. Return None for a put."""
-    if "Item" in action or "RequestItems" in action:
-        return None
+def _words(action: dict[str, Any], expression: str, legacy: str) -> list[str]:
+    """Return the words of an expression, of its legacy form or of a statement. They include its attributes' names."""
     aliases = action.get("ExpressionAttributeNames", {})
-    words = _NAME.findall(action.get("UpdateExpression") or action.get("Statement", ""))
-    return [*(aliases.get(each, each) for each in words), *action.get("AttributeUpdates", ())]
+    words = _NAME.findall(action.get(expression) or action.get("Statement", ""))
+    return [*(aliases.get(each, each) for each in words), *action.get(legacy, ())]

@@ -17,6 +17,9 @@ from trizone.dynamo.values import AttributeValue, Item
 from trizone.testing.check.model import RivalWrite
 
 _LAST_DIGIT: Final = re.compile(r"[0-9](?=[^0-9]*$)")
+_FIXED_FORM: Final = re.compile(r"\d{4}-\d\d-\d\d|[0-9A-Za-z]{12}$")
+"""Matches dates and long ids, which the application may parse."""
+_UNLIKELY: Final = 90_731
 _MEMBER_TRIES: Final = 20
 
 
@@ -93,15 +96,15 @@ def _with_another_member(current: AttributeValue | None, examples: list[Attribut
 
 
 def _similar(value: AttributeValue) -> AttributeValue:
-    """Return another value of the same form. Changing a digit keeps most ids and times valid."""
+    """Return another value of the same form. The application acts on it, so it should name nothing that exists."""
     ((type_, content),) = value.items()
     if type_ == "N":
-        return {"N": str(Decimal(content) + 1)}
+        return {"N": str(Decimal(content) + _UNLIKELY)}
     if type_ == "B":
-        return {"B": b64encode(b64decode(content) + b"2").decode()}
+        return {"B": b64encode(b64decode(content) + b"%d" % _UNLIKELY).decode()}
     if type_ == "M":
         return {"M": {name: _similar(each) for name, each in content.items()}}
     if type_ != "S":
         return value
     changed, count = _LAST_DIGIT.subn(lambda digit: str(int(digit[0]) % 8 + 1), content)
-    return {"S": changed if count else f"{content}2"}
+    return {"S": changed if count and _FIXED_FORM.search(content) else f"{content}{_UNLIKELY}"}

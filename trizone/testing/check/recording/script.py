@@ -18,7 +18,7 @@ from trizone.testing.check.model import ONLY_ITEM, PAGE_REPEATS_MAX, STUCK_BATCH
 
 LAG_S: Final = 3_600.0
 """Longer than a test, so that reads stay stale until the monitor ends the fault."""
-STUCK_S: Final = 2.0
+STUCK_S: Final = 5.0
 """How long a batch stays stuck at most, so that a long backoff does not stop the test."""
 
 
