@@ -219,10 +219,10 @@ class SnapshotSource:
         if (before := self._sending.get(hosted.partition_id)) is not None and before.manifest == sending.manifest:
             sending.read_errors = before.read_errors
         pins = hosted.partition_id in self._trimmer.sending or not _has_logged(hosted, node, newest.position)
-        self._close(hosted.partition_id)
+        self._close_reader(hosted.partition_id)
         self._sending[hosted.partition_id] = sending
         if pins:
-            self._trimmer.pin(hosted.partition_id, newest.position)
+            self._trimmer.pin(hosted.partition_id, newest.position, node)
         return sending
 
     def _close_idle(self) -> None:
@@ -233,6 +233,9 @@ class SnapshotSource:
 
     def _close(self, partition: int) -> None:
         self._trimmer.unpin(partition)
+        self._close_reader(partition)
+
+    def _close_reader(self, partition: int) -> None:
         if (sending := self._sending.pop(partition, None)) is not None:
             with contextlib.suppress(OSError):
                 sending.reader.close()

@@ -16,7 +16,14 @@ from trizone.cluster.settings import DEFAULT_LOG_BYTES_MAX
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.snapshots.copier import has_state
-from trizone.storagenode.snapshots.trimming import KEEP_FOR_ALL, KEEP_FOR_LIVE, SegmentAges, adapted_bound, first_needed
+from trizone.storagenode.snapshots.trimming import (
+    KEEP_FOR_ALL,
+    KEEP_FOR_LIVE,
+    SegmentAges,
+    SentSnapshot,
+    adapted_bound,
+    first_needed,
+)
 
 LIVE_TIMEOUT_S: Final = 5.0
 """A node that answered a beat (the heartbeat between two nodes) within this time is live."""
@@ -41,13 +48,14 @@ class LogTrimmer:
 
         An entry is removed when its replica is dropped.
         """
-        self.sending: dict[int, int] = {}
-        """Partition → position of its snapshot that a follower is fetching."""
+        self.sending: dict[int, SentSnapshot] = {}
+        """Partition → its snapshot that followers are fetching, or have just fetched."""
         self._adapt_bound(sys.maxsize, 0, sys.maxsize)  # nothing is measured yet
 
-    def pin(self, partition: int, position: int) -> None:
-        """Keep the partition's entries after a snapshot that is being sent."""
-        self.sending[partition] = position
+    def pin(self, partition: int, position: int, node: int) -> None:
+        """Keep the partition's entries after a snapshot that is being sent to this node, and to any earlier ones."""
+        earlier = self.sending[partition].nodes if partition in self.sending else frozenset()
+        self.sending[partition] = SentSnapshot(position, earlier | {node})
 
     def unpin(self, partition: int) -> None:
         """Stop keeping entries for the partition's snapshot transfer, which has ended."""

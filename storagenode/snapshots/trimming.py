@@ -48,6 +48,13 @@ class Pin(NamedTuple):
     cost: float
 
 
+class SentSnapshot(NamedTuple):
+    """The position of a snapshot whose transfer is open, and the nodes that have asked for it."""
+
+    position: int
+    nodes: frozenset[int]
+
+
 class SegmentAges:
     """Tracks when each segment became full. Segments from before this process count from its start."""
 
@@ -69,11 +76,11 @@ class SegmentAges:
 
 
 def first_needed(
-    hosted: HostedReplica, log: NodeLog, sending: int | None, keeps_for: Callable[[int], bool] | None
+    hosted: HostedReplica, log: NodeLog, sending: SentSnapshot | None, keeps_for: Callable[[int], bool] | None
 ) -> int:
     """Return the first position of a replica's log that must not be trimmed.
 
-    `sending` is the position of a snapshot that a follower is fetching, which will need the entries after it.
+    `sending` is a snapshot that a follower is fetching, which will need the entries after it.
     `keeps_for` takes a node's id, and says whether to keep the entries that its follower lacks. None ignores all
     followers. A replica that has lost its state keeps its whole log for the rebuild.
     """
@@ -81,8 +88,9 @@ def first_needed(
     if replica.lacks_state:
         return 0
     needed = min(log.snapshot_position(hosted.partition_id), replica.applied) + 1
-    if sending is not None:
-        needed = min(needed, sending + 1)
+    # If another replica leads, that one sends the entries, so a nearly full log need not keep them.
+    if sending is not None and (keeps_for is not None or replica.role == "leader" or not replica.leader):
+        needed = min(needed, _received_through(hosted, sending) + 1)
     if keeps_for is not None and replica.membership.has_log_only and not replica.log_only and keeps_for(_ABSENT_NODE):
         return 0  # the replica for which a log replica stands in is no member, but may return and catch up
     if keeps_for is None or replica.role != "leader":
@@ -92,6 +100,19 @@ def first_needed(
         if match is not None and peer not in replica.sending.installing_peers and keeps_for(hosted.node_of(peer)):
             needed = min(needed, match + 1)
     return needed
+
+
+def _received_through(hosted: HostedReplica, sending: SentSnapshot) -> int:
+    """Return the last position that the receivers of a snapshot do not need from the log.
+
+    Only a timeout ends a transfer. A leader sees sooner that its followers have gone beyond the snapshot.
+    """
+    replica = hosted.replica
+    if replica.role != "leader" or replica.sending.installing_peers:
+        return sending.position
+    peers = [member.replica for member in replica.membership.members if member.replica != replica.replica]
+    matches = {hosted.node_of(peer): replica.match_of(peer) for peer in peers}
+    return max(sending.position, min(matches.get(node) or 0 for node in sending.nodes))
 
 
 def log_outgrew_store(hosted: HostedReplica, logged: int, min_bytes: int) -> bool:

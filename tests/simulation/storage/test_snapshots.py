@@ -12,7 +12,7 @@ import orjson
 import pytest
 
 from tests.simulation.harness.replicas import MANY, follower, installed, leader, replica
-from tests.simulation.harness.snapshot_cluster import SnapshotCluster, run
+from tests.simulation.harness.snapshot_cluster import SMALL, SnapshotCluster, run
 from tests.support.tiers import tiered
 from trizone.api.http.messages import HttpRequest, HttpResponse
 from trizone.cluster.runtime.ballast import PIECES
@@ -359,6 +359,30 @@ def test_a_snapshot_that_a_follower_has_fetched_keeps_the_log_no_longer() -> Non
         await asyncio.sleep(IDLE_SECONDS)
         await made.rest()
         assert not node.snapshots.trimmer.sending
+
+    run(16, story)
+
+
+@pytest.mark.parametrize("hands_over", [False, True])
+def test_a_finished_transfer_does_not_fill_the_log_before_it_times_out(hands_over):
+    async def story(made):
+        await made.start()
+        away = follower(made)
+        await made.node(away).crash()
+        await made.write(2 * MANY)
+        made.node(away).start()
+        await made.settle()
+        source = leader(made)
+        if hands_over:
+            hosted = replica(made, source)
+            now = made.node(source).clock.boottime()
+            hosted.perform(hosted.replica.elections.hand_over(replica(made, away).replica.replica, now))
+            assert await made.cluster.until(lambda: replica(made, away).serving, 5)
+        for _ in range(12):
+            await made.write(MANY // 4)
+            await asyncio.sleep(0.3)
+            assert log_size(made, source) < SMALL["log_bytes_max"]
+        assert made.node(source).node.snapshots.trimmer.sending
 
     run(16, story)
 

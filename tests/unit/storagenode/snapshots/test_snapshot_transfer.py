@@ -209,7 +209,7 @@ def test_a_newer_one_does_not_disturb_the_one_under_way() -> None:
         assert snapshot is not None
         assert snapshot.position == 12
         assert transfer.content() == CONTENT
-        assert transfer.source.node.snapshots.trimmer.sending == {PARTITION: 12}, "the log after it stays"
+        assert transfer.source.node.snapshots.trimmer.sending[PARTITION].position == 12, "the log after it stays"
 
     run(story)
 
