@@ -89,6 +89,12 @@ def retry_and_give_up(wanted):
         sleep(2**attempt)
 
 
+def retry_with_a_typo(wanted):
+    reply = client.batch_write_item(RequestItems=puts(wanted))  # finds unprocessed
+    while reply["UnprocessedItems"]:
+        reply = client.batch_write_item(RequestItems=reply["Unprocessed"])
+
+
 def retry_and_raise(wanted):
     left = puts(wanted)
     for attempt in range(10):

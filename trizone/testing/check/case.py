@@ -103,6 +103,14 @@ class Case:
         return self.run.outcome == "error"
 
     @cached_property
+    def has_crashed(self) -> bool:
+        """Whether the call into the application has ended with an accidental exception, or an invalid request."""
+        endings = self.endings()
+        if not endings or not endings[0].has_raised or endings[1].has_raised:
+            return False
+        return self.run.outcome == "crash" or "ParamValidationError" in self.run.failure
+
+    @cached_property
     def has_other_result(self) -> bool:
         """Whether the call into the application is known to have ended differently."""
         if not (endings := self.endings()):

@@ -174,6 +174,8 @@ def _dropped(case: Case, last: Exchange, title: str, dynamodb: str, code: str) -
         return None  # it has returned the remainder
     if has_looked is False and last is hit:
         return case.verdict(title, dynamodb, code)
+    if case.has_crashed and has_looked and last is hit:
+        return case.verdict(title, dynamodb, "looked at the rest, and crashed before it could ask for that.")
     if case.has_raised or case.new_paths() or (hit.writes and _has_noticed(case, last)):
         return None
     if last is hit and case.has_lost_a_flag():
