@@ -98,7 +98,8 @@ def test_the_commands_on_real_processes(tmp_path, trizone):
         assert f"Did you mean {name}" in trizone("partition", "split", name[:-1], *data, code=1)
         assert "not valid JSON" in trizone("partition", "split", name, "--at", "{p", *data, code=2)
         status = trizone("status", "--json", *data)
-        (first, second), (left, middle, right) = status["sealed_partitions"], status["partitions"]
+        first, second = status["sealed_partitions"]
+        left, middle, right = (each for each in status["partitions"] if each["table"] == name)
         assert first["children"] == [left["partition"], second["partition"]]
         assert middle["parent"] == right["parent"] == second["partition"]
         assert right["keys"] == [middle["keys"][1], None]

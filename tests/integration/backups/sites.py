@@ -66,7 +66,7 @@ class Site:
                 if (copy := (await latest_state(store, wanted.root)).copy) is None:
                     return ""
                 stacks, _ = await read_stacks(store, copy, unlock_with(settings, SystemClock(), SystemRandom()))
-            has_catalog = replace(copy, time=0, region="", stacks=()) == wanted
+            has_catalog = replace(copy, time=0, region="", stacks=(), version=wanted.version) == wanted
             return has_catalog and {each.name: each for each in stacks} == live and wanted.root
 
         return eventually(lambda: asyncio.run(current_root()))

@@ -328,7 +328,7 @@ def test_a_long_table_name_leaves_room_for_other_columns(page, url, api):
     page.set_viewport_size({"width": 800, "height": 800})
     for path in ("/", "/tables", "/backups"):
         visit(page, url + path)
-        assert page.get_by_role("cell", name=name).first.bounding_box()["width"] < 400, path
+        assert page.get_by_role("cell", name=name, exact=True).first.bounding_box()["width"] < 400, path
     api.call("DeleteTable", TableName=name)
 
 
