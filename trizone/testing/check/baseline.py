@@ -82,7 +82,7 @@ class Baseline:
                 yield request
             return
         files = self._files[entry.file]
-        places = route.places if entry.fingerprint or entry.kind == "race" else route.places[:1]
+        places = route.places if _may_name_caller(entry, route) else route.places[:1]
         for depth, (place, executed) in enumerate(zip(places, route.executed, strict=False)):
             if place.function != entry.function or files.isdisjoint((place.file, executed.file)):
                 continue
@@ -94,6 +94,18 @@ class Baseline:
         """Return whether the entry's text has left the file, so that its function's name must identify the call."""
         is_named = bool(entry.function) and not entry.function.endswith(">")
         return is_named and entry.fingerprint not in self._sources.fingerprints(place.file)
+
+
+def _may_name_caller(entry: _ListedSite, route: CallRoute) -> bool:
+    """Return whether the entry may mean a caller of the request's line.
+
+    Release 0.4.0 named one only in JavaScript, where a function that returned a mapper's promise had left the stack.
+    """
+    if entry.fingerprint or entry.kind == "race":
+        return True
+    if entry.file.endswith(".py") or route.finding is None:
+        return False
+    return not entry.test or entry.expression == route.finding.exchange.expression
 
 
 def _distance(entry: _ListedSite, route: CallRoute, site: CallSite) -> tuple[bool, bool, int]:

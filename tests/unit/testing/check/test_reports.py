@@ -97,6 +97,12 @@ def test_an_old_entry_accepts_one_finding_even_if_correct_code_has_taken_its_lin
     assert (places(report, "accepted"), places(report)) == (["app.py:5"], ["app.py:9"])
 
 
+def test_an_old_entry_may_name_the_javascript_function_that_awaited_the_site(tmp_path):
+    program = at(4, file="app.js", function="handle", through=[SourceLine("jars.js", 7, "add")])
+    report = checked(tmp_path, program, baseline=old_baseline(tmp_path, "app.js", 4, "handle"))
+    assert (places(report), places(report, "accepted")) == ([], ["app.js:4"])
+
+
 def test_naming_a_wrapper_covers_all_its_callers(tmp_path):
     programs = at(1, through=[WRAPPER]), at(2, through=[WRAPPER]), at(3)
     for name in ("db.py", "lost-reply@db.py:1"):
