@@ -106,7 +106,8 @@ async def serve(settings: StorageNodeSettings, stop: asyncio.Event) -> None:
     registry = process_registry()
     status = StatusServer(registry, lambda: _is_ready(node), lambda: waiting_for(node))
     transport.also_serve(METHODS[STORAGE_NODE], ProcessReporter(settings, status.metrics).answer)
-    broken: list[BaseExceptionGroup[BaseException]] = []
+    broken: list[BaseException] = []
+    watches_identity = False
     try:
         await status.start(settings.metrics_listen)
         if not await _started(node.start(beside(settings.advertise, status.address)), stop):
@@ -116,6 +117,7 @@ async def serve(settings: StorageNodeSettings, stop: asyncio.Event) -> None:
         _log.info("storage node %s serves at %s", settings.name, node.address, extra={"metrics": status.address})
         settle_garbage()  # later garbage collections skip all objects that exist now
         if not settings.ephemeral:
+            watches_identity = True
             node.tasks.essential(identity.watch_identity(disk, data))
             disk.before_creating = lambda: _exit_if_emptied(disk, settings, security)
         running = asyncio.ensure_future(node.run())
@@ -128,8 +130,8 @@ async def serve(settings: StorageNodeSettings, stop: asyncio.Event) -> None:
         node.stop()
         await running
     except* (IdentityError, LogError, StoreError) as failures:
-        broken.append(failures)
-        await _report(transport, settings, failures)
+        broken.append(_root_cause(failures, disk, data) if watches_identity else failures)
+        await _report(transport, settings, broken[0])
     finally:
         node_faults.end_slowness()
         await faults.stop()
@@ -141,6 +143,15 @@ async def serve(settings: StorageNodeSettings, stop: asyncio.Event) -> None:
         log_executor.close()
     if broken:  # raised here because Python before 3.11.4 would wrap it in another group
         raise StartError(_sentence(broken[0])) from broken[0]
+
+
+def _root_cause(failure: BaseException, disk: LocalDisk, directory: str) -> BaseException:
+    """The failure to report. In an emptied directory, a store or the log may fail before `watch_identity` notices."""
+    try:
+        identity.check_identity(disk, directory)
+    except IdentityError as error:
+        return error
+    return failure
 
 
 async def _report(transport: GrpcTransport, settings: StorageNodeSettings, failure: BaseException) -> None:

@@ -18,6 +18,7 @@ from tests.chaos.harness.keys import key_in
 from tests.chaos.harness.load import create_table
 from tests.chaos.harness.real_cluster import PartitionView, RealCluster, running_cluster, until
 from tests.support.launching import status_of
+from trizone.storagenode.storage.memory_environment import BYTES_MAX
 from trizone.toolkit.local.data_directory import DataDirectory
 
 pytestmark = pytest.mark.extended
@@ -127,19 +128,29 @@ async def test_a_node_on_a_full_disk_waits_for_room_when_it_starts(cluster: Real
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("creates_files", [False, True])
-async def test_a_node_whose_directory_is_emptied_stops_and_is_rebuilt(tmp_path, creates_files):
+@pytest.mark.parametrize(("is_stopped", "has_store_on_disk"), [(False, False), (True, False), (True, True)])
+async def test_a_node_whose_directory_is_emptied_stops_and_is_rebuilt(tmp_path, is_stopped, has_store_on_disk):
     async with running_cluster(tmp_path / "data") as cluster:
         await create_table(client := client_of(cluster))
-        await client.close()
         name = (await cluster.whole())[0].followers[0]
         folder, pid = cluster.data / "nodes" / name, cluster.pids()[name]
+
+        async def store_is_on_disk():
+            return any(folder.glob("partitions/*/data.mdb"))
+
+        if has_store_on_disk:  # the stop then fails to sync it, before it creates any file
+            large = put_of("large")
+            large["Item"]["text"] = {"S": "x" * 2 * BYTES_MAX}
+            await client.call("PutItem", large)
+            await until(store_is_on_disk, "a store has outgrown the memory")
+            await cluster.whole()
+        await client.close()
         launcher = DataDirectory(cluster.data).run_file().launcher  # would replace the node before its reason is seen
         cluster.freeze([pid, launcher])
         (moved := tmp_path / "moved").mkdir()
         for each in list(folder.iterdir()):
             each.rename(moved / each.name)
-        if creates_files:
+        if is_stopped:
             os.kill(pid, signal.SIGTERM)  # a clean stop moves the small stores to the disk
         cluster.wake([pid])
 
