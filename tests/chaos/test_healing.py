@@ -14,7 +14,7 @@ from random import Random
 import pytest
 
 from tests.chaos.harness.http_client import HttpClient
-from tests.chaos.harness.load import Load, create_table, under_load, values_found
+from tests.chaos.harness.load import TABLE, Load, create_table, under_load, values_found
 from tests.chaos.harness.real_cluster import RealCluster, running_cluster, until
 from tests.chaos.harness.replicas import differing_replicas
 from tests.chaos.harness.report import Report
@@ -135,8 +135,9 @@ async def test_a_log_replica_takes_writes_soon_after_a_kill_and_leaves_when_the_
         """The supervisor is frozen meanwhile, or it would start the node again at once."""
         client = connect(cluster.data)
         before = await asyncio.to_thread(client.status)
-        name = (await _leading(cluster)).name
+        name = max(each.leader for each in before.partitions if each.table == TABLE and each.leader)
         held = {each.partition for each in before.partitions if name in [replica.node for replica in each.replicas]}
+        written = held & {each.partition for each in before.partitions if each.table == TABLE}  # the ledger is idle
         first_positions: dict[int, int] = {}
 
         async def log_replicas_take_writes() -> bool:
@@ -147,9 +148,10 @@ async def test_a_log_replica_takes_writes_soon_after_a_kill_and_leaves_when_the_
                 if replica.role == "log" and replica.position
             }
             # More entries than the three that change the members.
-            return held == {id_ for id_, at in positions.items() if at > first_positions.setdefault(id_, at) + 3}
+            advanced = {id_ for id_, at in positions.items() if at > first_positions.setdefault(id_, at) + 3}
+            return positions.keys() == held and advanced >= written
 
-        assert held
+        assert written
         cluster.freeze([cluster.up.process.pid])
         try:
             began = time.monotonic()

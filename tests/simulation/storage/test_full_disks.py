@@ -444,6 +444,7 @@ async def test_a_log_over_its_bound_is_named_in_the_error(made):
 
 
 @pytest.mark.slow
+@pytest.mark.usefixtures("ledger_on_first_use")
 @simulated(partitions=900, log_segment_bytes=4 << 20, log_bytes_max=1 << 30)
 async def test_more_leaders_than_one_window_of_elections_leave_a_full_disk(made):
     victim, *others = made.cluster.nodes
