@@ -94,6 +94,25 @@ def add_under_a_lock(request):
     put(item | {"n": item["n"] + 1})
 
 
+def add_and_lock_too_late(request):
+    item = get(request["name"])
+    with LOCK:
+        put(item | {"n": item["n"] + 1})  # finds race
+
+
+def add_after_reading_again_under_a_lock(request):
+    if get(request["name"]):
+        with LOCK:
+            item = get(request["name"])
+            put(item | {"n": item["n"] + 1})
+
+
+def add_with_a_condition_from_a_later_read(request):
+    item = get(request["name"])
+    condition = Attr("n").eq(get(request["name"])["n"])
+    table.put_item(Item=item | {"n": item["n"] + 1}, ConditionExpression=condition)  # finds race
+
+
 async def add_under_an_async_lock(request):
     async with ASYNC_LOCK:
         item = get(request["name"])

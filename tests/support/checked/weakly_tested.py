@@ -62,6 +62,15 @@ def one_with_a_token():
     return page["Items"], page.get("LastEvaluatedKey")
 
 
+def enter_job():
+    table.put_item(Item=key("job"))
+
+
+def finish_job_at_night():
+    if "Item" in table.get_item(Key=key("job")):  # suspects stale-read
+        table.put_item(Item=key("result"))
+
+
 def unordered():
     return [item["sk"] for item in table.scan()["Items"]]  # finds short-page
 

@@ -12,6 +12,12 @@ def test_one_item(program, empty):
     assert program()
 
 
+def test_that_sets_up_through_the_application(empty):
+    weakly_tested.enter_job()
+    weakly_tested.finish_job_at_night()
+    assert stored("sk") == ["job", "result"]
+
+
 @each([weakly_tested.unordered, pages.list_with_the_paginator])
 def test_that_expects_a_mocks_order(program, filled):
     assert program() == NAMES[::-1]

@@ -110,6 +110,11 @@ def count_and_swallow():
         transact(INCREMENT)  # finds conflict
 
 
+def count_or_swallow_further_out():
+    with suppress(CANCELLED):
+        count_or_raise()  # finds conflict
+
+
 def count_and_look():
     update("SET n = :n", 1)
     assert load("a")["n"]  # finds stale-read

@@ -88,7 +88,8 @@ def candidates(test: str, run: RecordedRun, deciding: DecidingReads) -> Iterator
         rest = rest_of_call(run.exchanges, position) if not each.writes else []
         for kind, fault, score, reason in _offers(each, rest):
             trial = Trial(test, kind, site, fault, occurrence, callers=callers) if fault else None
-            yield Candidate(kind, each, trial, score, reason, _known_wrappers(kind, each))
+            depth_max = each.origin.forwarders if kind == "conflict" else CALLERS_MAX
+            yield Candidate(kind, each, trial, score, reason, _known_wrappers(kind, each), depth_max)
         if not each.lag:
             continue
         # A stale read matters if it decides a later write, or if it could miss a write of its own call.

@@ -141,8 +141,7 @@ class Case:
     def wrappers(self) -> int:
         """How many functions, from that of `hit` outwards, have left the fault to their caller, and so are correct."""
         depths = reversed(range(len(self.run.endings.get(self.hit.origin.request, ()))))
-        passing = sum(1 for _ in takewhile(self._passes_on, depths))
-        return min(passing, self.hit.origin.forwarders) if self.trial.kind == "conflict" else passing
+        return sum(1 for _ in takewhile(self._passes_on, depths))
 
     def _passes_on(self, depth: int) -> bool:
         """Return whether a function has raised the conflict, or has returned the rest of the page or batch."""

@@ -239,6 +239,8 @@ class Trial:
     tries: int = 1
     """How many requests in a row get the fault, until it changes one."""
     rival: RivalWrite | None = None
+    after_read: Trial | None = None
+    """For `SECOND_CALL`: a trial that names an earlier read, if the call is to pause just after that instead."""
     refused: tuple[SourceLine, ...] = ()
     """For `FAILED_WRITE`: the stack of the write that fails."""
 

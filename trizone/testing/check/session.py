@@ -65,6 +65,7 @@ class CheckSession:
         """Check the sites that are selected and not accepted."""
         self._request_lines = set(map(str, self.search.sites))
         self._routes.blame_callers_of_shared_reads()
+        self._routes.widen_shared_transactions()
         listed = set(self._baseline.take_certain(self._routes.active))
         selected = [each for each in self._routes.active if self._is_selected(each, each.depth_max)]
         commented = {route: place for route in selected if (place := self._commented_place(route))}

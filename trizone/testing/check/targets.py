@@ -135,6 +135,17 @@ class CallRoutes:
                 if other.places[:depth] == route.places[:depth]:
                     other.depth = depth
 
+    def widen_shared_transactions(self) -> None:
+        """Let the blame for a conflict reach whoever swallows it, if several callers share the transaction."""
+        by_chooser = defaultdict[CallSite, list[CallRoute]](list)
+        for route in self.active:
+            if route.kind == "conflict":
+                by_chooser[route.places[route.depth_max]].append(route)
+        for routes in by_chooser.values():
+            if len(routes) > 1:
+                for route in routes:
+                    route.depth_max = len(route.places) - 1
+
     def blame_callers_of_shared_reads(self) -> None:
         """Blame a stale read on the function that relies on it, if several such functions share the read's line."""
         by_read = defaultdict[CallSite, list[CallRoute]](list)

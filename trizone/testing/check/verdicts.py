@@ -291,7 +291,10 @@ def _stale_read(case: Case) -> SiteVerdict | None:
         return verdict._replace(advice=advice)
     if is_comparable and expected - actual and not (case.has_raised or case.has_other_result):
         code = "left out a write, and did not tell its caller."
-        verdict = case.verdict("a stale read skips a write", dynamodb, code, may_confirm=bool(case.endings()))
+        # Another function's write often only sets the test up, and lies further back than a table's replicas lag.
+        may_be_recent = hit.lag == "stale-index" or writes[case.trial.hidden_write].origin.entry == hit.origin.entry
+        may_confirm = may_be_recent and bool(case.endings())
+        verdict = case.verdict("a stale read skips a write", dynamodb, code, may_confirm=may_confirm)
         return verdict._replace(advice=advice)
     return None
 

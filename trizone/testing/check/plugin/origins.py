@@ -19,7 +19,7 @@ from functools import partial
 from itertools import count
 from json import dumps
 from types import FrameType
-from typing import Any, Final, Literal, TypeAlias
+from typing import Any, Final, Literal, NamedTuple, TypeAlias
 
 from trizone.testing.check.model import FAILED_WRITE, REMAINDERS, SECOND_CALL, Ending, Origin, Trial
 from trizone.testing.check.plugin.arguments import forwarders, is_sized_by_caller
@@ -37,6 +37,13 @@ _REQUEST: Final = ContextVar("trizone_request", default="")
 """The id of the application's request that botocore is making in this context during a rerun, or ""."""
 _PARAMETERS: Final = ContextVar[Any]("trizone_parameters", default=None)
 """The parameters of the latest call of botocore in this context, as the application has passed them."""
+
+
+class _DueCall(NamedTuple):
+    """A function that makes a second call, with the state of its trial."""
+
+    trial: SecondCall
+    call: _Method
 
 
 class Origins:
@@ -162,33 +169,42 @@ class Origins:
         return original(executor, partial(_started_by, callers, work), *arguments, **keywords)
 
     def _call_api(self, original: _Method, client: Any, operation_name: str, api_params: Any) -> Any:
-        """Make a call of botocore, after the trial's second call if that is due."""
-        if due := self._due_call(client, operation_name):
-            second_call, call = due
-            second_call.run_in_thread(call)
+        """Make a call of botocore, and the trial's second call if that is due."""
+        due = self._due_call(client, operation_name)
+        if due and not due.trial.follows_request:
+            due.trial.run_in_thread(due.call)
         _PARAMETERS.set(api_params)
         _REQUEST.set("")
-        return self._watched(original(client, operation_name, api_params))
+        reply = self._watched(original(client, operation_name, api_params))
+        if due and due.trial.follows_request:
+            due.trial.run_in_thread(due.call)
+        return reply
 
     async def _await_api(self, original: _Method, client: Any, operation_name: str, api_params: Any) -> Any:
-        """Make a call of aiobotocore, after the trial's second call if that is due."""
-        if due := self._due_call(client, operation_name):
-            second_call, call = due
-            if is_awaited(self._callers()):
-                await second_call.run_in_task(call)
-            else:
-                second_call.run_in_thread(call)
+        """Make a call of aiobotocore, and the trial's second call if that is due."""
+        due = self._due_call(client, operation_name)
+        if due and not due.trial.follows_request:
+            await self._await_second_call(due)
         _PARAMETERS.set(api_params)
         _REQUEST.set("")
-        return self._watched(await original(client, operation_name, api_params))
+        reply = self._watched(await original(client, operation_name, api_params))
+        if due and due.trial.follows_request:
+            await self._await_second_call(due)
+        return reply
 
-    def _due_call(self, client: Any, operation: str) -> tuple[SecondCall, _Method] | None:
-        """Return the trial's second call with the function that makes it, if it is to run before this request."""
+    async def _await_second_call(self, due: _DueCall) -> None:
+        if is_awaited(self._callers()):
+            await due.trial.run_in_task(due.call)
+        else:
+            due.trial.run_in_thread(due.call)
+
+    def _due_call(self, client: Any, operation: str) -> _DueCall | None:
+        """Return the trial's second call, if it is to run at this request."""
         second_call = IN_SECOND_CALL.get() or self.second_call
         if second_call is None or not (callers := self._callers()):
             return None
         call = second_call.before_request(client, operation, callers)
-        return (second_call, partial(_as_new_call, call)) if call else None
+        return _DueCall(second_call, partial(_as_new_call, call)) if call else None
 
     def _is_retrying(self) -> bool:
         return any(each.frame is self._retrying for each in self._callers())

@@ -49,6 +49,9 @@ class SecondCall:
         self.state: Literal["", "ended", "blocked"] = ""
         self.frames: set[FrameType] = set()
         """The second call's outermost frames in the application, by which its other threads are recognized."""
+        self.follows_request = trial.after_read is not None
+        """Whether the second call runs after the request at which it is due, and not before."""
+        trial = trial.after_read or trial
         self._trial = trial
         self._stack = (SourceLine(trial.site.file, trial.site.line, trial.site.function), *trial.callers)
         self._names = {each.function.rpartition(".")[2] for each in self._stack}
@@ -89,7 +92,7 @@ class SecondCall:
             self._entered[frame] = copied_arguments(frame), _now()
 
     def before_request(self, client: Any, operation: str, callers: list[CallerFrame]) -> Callable[[], Any] | None:
-        """Return the second call, if it is due before this request. Raises the error of a write that is to fail."""
+        """Return the second call, if it is due at this request. Raises the error of a write that is to fail."""
         stack = stack_of(callers)
         if self._is_closed and callers[0].frame in self.frames:
             raise AbandonedCallError
@@ -114,7 +117,7 @@ class SecondCall:
 
     def _note_progress(self, stack: tuple[SourceLine, ...], operation: str) -> None:
         """Give the second call more time for each new request. One that polls for a lock repeats its requests."""
-        if stack == self._stack[: len(stack)] and operation == self._trial.site.operation:
+        if (stack, operation) == (self._stack[: len(stack)], self._trial.site.operation) and not self.follows_request:
             self._patience_s = ENDING_S
         elif stack not in self._seen:
             self._seen.add(stack)

@@ -11,10 +11,18 @@ from collections.abc import Callable, Iterator
 from dataclasses import replace
 from typing import Final
 
-from trizone.testing.check.model import FAILED_WRITE, RIVAL_WRITE, RecordedRun, SiteFinding, SiteVerdict, Trial
+from trizone.testing.check.model import (
+    FAILED_WRITE,
+    RIVAL_WRITE,
+    RecordedRun,
+    SiteFinding,
+    SiteVerdict,
+    Trial,
+    position_of,
+)
 from trizone.testing.check.races.outcomes import TwoCalls, judge_failed_write, judge_rival_write, judge_second_call
 from trizone.testing.check.races.rivals import KnownWrites
-from trizone.testing.check.races.windows import RaceWindow, items_read, windows_of
+from trizone.testing.check.races.windows import RaceWindow, items_read
 from trizone.testing.check.targets import SiteTarget, WaitingTrial
 
 EXPERIMENTS_MAX: Final = 3
@@ -60,8 +68,11 @@ class RaceExperiments:
         if trial.fault == FAILED_WRITE:
             yield trial, judge_failed_write(calls, trial.refused)
             return
-        window = next((each for each in windows_of(calls.first) if each.write is calls.hit), None)
-        if window is None or calls.is_protected:
+        window = calls.window
+        if window is None:
+            return
+        if calls.is_protected:
+            yield trial, self._before_the_guard(trial, calls, window)
             return
         yield trial, self._against_second_call(trial, calls, window)
         # The second call has found the item as the first had read it, so its effect is the undisturbed one.
@@ -77,6 +88,20 @@ class RaceExperiments:
                 continue  # the call overwrites it in any order, as an upsert does
             overlapping = TwoCalls.of(self._rerun(between))
             yield between, judge_rival_write(rival, overlapping, serial) if overlapping else None
+
+    def _before_the_guard(self, trial: Trial, guarded: TwoCalls, window: RaceWindow) -> SiteVerdict | None:
+        """Make the second call just after the read, since the code may take its lock or read its version only later."""
+        between = guarded.run.exchanges[
+            position_of(guarded.run, window.read) + 1 : position_of(guarded.run, window.write)
+        ]
+        own = [each for each in between if not each.origin.is_second_call]
+        may_begin_guard = any(each.condition == "other" or window.key in items_read(each) for each in own)
+        if guarded.run.second_call != "blocked" and not may_begin_guard:
+            return None
+        calls = TwoCalls.of(self._rerun(replace(trial, after_read=trial.aimed_at(guarded.run, window.read))))
+        if calls is None or calls.window is None or calls.is_protected:
+            return None
+        return self._against_second_call(trial, calls, calls.window)
 
     def _against_second_call(self, trial: Trial, overlapping: TwoCalls, window: RaceWindow) -> SiteVerdict | None:
         """Compare the overlapping calls with two calls in turn."""

@@ -54,6 +54,11 @@ class TwoCalls(NamedTuple):
         return cls(run, hit, first, [each for each in run.exchanges if each.origin.is_second_call])
 
     @property
+    def window(self) -> RaceWindow | None:
+        """The window that ends with `hit`, if that is a write."""
+        return next((each for each in windows_of(self.first) if each.write is self.hit), None)
+
+    @property
     def is_repeatable(self) -> bool:
         """Whether the second call has come as far as the first, or was stopped by a lock or by DynamoDB's data."""
         if self.run.second_call == "blocked" or any(each.writes for each in self.second):
@@ -293,7 +298,7 @@ def _answer(ending: Ending) -> tuple[object, ...]:
 
 def _steps(calls: TwoCalls, rival_step: str = "") -> tuple[str, ...]:
     """Describe the requests in their order, as A for the first call and B for the other."""
-    window = next((each for each in windows_of(calls.first) if each.write is calls.hit), None)
+    window = calls.window
     exchanges = _in_order(calls)
     if window and len(exchanges) > STEPS_MAX:
         exchanges = [each for each in exchanges if window.key.startswith(tuple(each.keys))]

@@ -52,7 +52,7 @@ def windows_of(call: list[Exchange]) -> Iterator[RaceWindow]:
     ranges: list[Exchange] = []
     used: set[str] = set()  # the request ids of the reads that have a window
     for each in call:
-        if each.error:
+        if each.error and not each.fault:  # a trial's own write counts even if its condition has failed
             continue
         if not each.writes:
             readers = dict.fromkeys(items_read(each), each) | readers
