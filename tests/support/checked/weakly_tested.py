@@ -75,6 +75,13 @@ def unordered():
     return [item["sk"] for item in table.scan()["Items"]]  # finds short-page
 
 
+def only_the_last_page():
+    page = table.scan()  # finds short-page
+    while "LastEvaluatedKey" in page:
+        page = table.scan(ExclusiveStartKey=page["LastEvaluatedKey"])
+    return names(page["Items"])
+
+
 def in_any_order(count):
     with ThreadPoolExecutor(4) as pool:
         return sum(pool.map(count, random.sample("jklmnopqrstu", 12)))

@@ -18,7 +18,7 @@ def test_that_sets_up_through_the_application(empty):
     assert stored("sk") == ["job", "result"]
 
 
-@each([weakly_tested.unordered, pages.list_with_the_paginator])
+@each([weakly_tested.unordered, weakly_tested.only_the_last_page, pages.list_with_the_paginator])
 def test_that_expects_a_mocks_order(program, filled):
     assert program() == NAMES[::-1]
 

@@ -176,6 +176,13 @@ class Case:
                 return True
         return sum(map(_members, disturbed.values())) > sum(map(_members, before.values()))
 
+    def has_fewer_results(self) -> bool:
+        """Return whether the call has returned fewer values than usual, without an error or a flag that says so."""
+        if not self.has_other_result or self.endings()[0].is_error or self.has_lost_a_flag():
+            return False
+        disturbed, before, after = (sum(map(_members, each.result.values())) for each in self.endings())
+        return disturbed < before == after
+
     def has_lost_a_flag(self) -> bool:
         """Return whether a part of the call's result, such as "complete", is true only in the undisturbed runs."""
         if not (endings := self.endings()):

@@ -150,10 +150,12 @@ def _items_after(run: RecordedRun, exchange: Exchange) -> int:
 
 
 def _after_following(case: Case, title: str, dynamodb: str) -> SiteVerdict | None:
-    """Judge code that has asked for everything. Tests may count requests, so only other data confirms a bug."""
+    """Judge code that has asked for everything. Tests may count requests, so their failure alone confirms nothing."""
     if not case.has_changed or case.has_raised or case.new_paths() or not _is_followed_in_call(case):
         return None
-    may_confirm = case.has_other_data and not case.has_failed
+    is_mock_used_up = "StopIteration" in case.run.failure
+    has_lost_items = case.has_fewer_results() or (case.has_crashed and not is_mock_used_up)
+    may_confirm = has_lost_items or (case.has_other_data and not case.has_failed)
     return case.verdict(title, dynamodb, "asked for the rest as well.", may_confirm=may_confirm)
 
 
