@@ -120,6 +120,21 @@ def count_and_look():
     assert load("a")["n"]  # finds stale-read
 
 
+def load_lazily(name):
+    yield load(name)
+
+
+def save_all(rows):
+    for row in rows:
+        table.put_item(Item=row | {"sk": "a"})
+
+
+def count_by_copying():
+    table.put_item(Item=key("b") | {"n": 1})
+    save_all(load_lazily("b"))  # finds stale-read
+    table.put_item(Item=key("b") | {"n": 0})
+
+
 def count_and_poll():
     update("SET n = :n", 1)
     while not load("a")["n"]:

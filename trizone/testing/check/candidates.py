@@ -108,7 +108,7 @@ def candidates(test: str, run: RecordedRun, deciding: DecidingReads) -> Iterator
 
 def _stale_read(read: Exchange, write: Exchange) -> Candidate:
     """Return a candidate without a trial. Its blame goes no further than the function that both reads and writes."""
-    joint = joint_depth(read, write)
+    joint = max(joint_depth(read, write), read.origin.consumers)
     return Candidate("stale-read", read, depth=min(read.origin.forwarders, joint), depth_max=joint)
 
 

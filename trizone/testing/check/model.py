@@ -72,6 +72,8 @@ class Origin:
     """How many of them are known to return the whole reply. Under pytest, a trial finds that out instead."""
     is_unknown: bool = False
     """Whether a hook should have named the caller but has not. The request may be the test's or the application's."""
+    consumers: int = 0
+    """If a generator makes the request, how many functions lie inside the one that has handed that generator on."""
     is_sized_by_caller: bool = False
     """Whether the size of a batch seems to follow from an argument, and so is not fixed."""
     is_parallel: bool = False

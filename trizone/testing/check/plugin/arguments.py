@@ -6,7 +6,7 @@ import inspect
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 from itertools import islice, takewhile
-from types import CellType, CodeType, FrameType, FunctionType
+from types import CellType, CodeType, FrameType, FunctionType, GeneratorType
 from typing import Any, Final
 
 DECISIVE: Final = (
@@ -59,6 +59,16 @@ def _defaults(frame: FrameType) -> tuple[object, ...]:
     if type(function) is not FunctionType:
         return ()
     return (*(function.__defaults__ or ()), *(function.__kwdefaults__ or {}).values())
+
+
+def consumers(frames: Sequence[FrameType]) -> int:
+    """Count the frames, from the first, up to the last that has a running generator as an argument."""
+    if not any(each.f_code.co_flags & inspect.CO_GENERATOR for each in frames):
+        return 0
+    for count in range(len(frames), 0, -1):
+        if any(type(each) is GeneratorType and each.gi_running for each in _arguments(frames[count - 1]).values()):
+            return count
+    return 0
 
 
 def is_sized_by_caller(frames: Sequence[FrameType], request: Mapping[str, Any]) -> bool:

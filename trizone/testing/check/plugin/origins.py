@@ -22,7 +22,7 @@ from types import FrameType
 from typing import Any, Final, Literal, NamedTuple, TypeAlias
 
 from trizone.testing.check.model import FAILED_WRITE, REMAINDERS, SECOND_CALL, Ending, Origin, Trial
-from trizone.testing.check.plugin.arguments import forwarders, is_sized_by_caller
+from trizone.testing.check.plugin.arguments import consumers, forwarders, is_sized_by_caller
 from trizone.testing.check.plugin.backoff import ShortBackoff
 from trizone.testing.check.plugin.call_sites import CallerFrame, CallSites, qualified_name, stack_of
 from trizone.testing.check.plugin.results import ReturnWatch, WatchedReply
@@ -135,6 +135,7 @@ class Origins:
                 port=port,
                 callers=tuple(outer),
                 forwarders=forwarders(frames, parameters),
+                consumers=consumers(frames),
                 is_sized_by_caller=is_sized_by_caller(frames, parameters),
                 is_parallel=bool(_STARTED_BY.get()),
                 is_second_call=self.second_call is not None and outermost.frame in self.second_call.frames,
