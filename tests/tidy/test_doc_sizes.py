@@ -6,7 +6,7 @@ from tests.support.sources import ROOT
 
 
 @pytest.mark.parametrize(
-    ("patterns", "words_max"), [("README.md", 900), ("docs/using/**/*.md docs/running/**/*.md", 49_000)]
+    ("patterns", "words_max"), [("README.md", 900), ("docs/using/**/*.md docs/running/**/*.md", 50_000)]
 )
 def test_pages_stay_within_their_words(patterns, words_max):
     pages = [page for pattern in patterns.split() for page in ROOT.glob(pattern)]

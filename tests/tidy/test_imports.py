@@ -125,7 +125,7 @@ PURE = {
     "storagenode/state": "",
     "storagenode/vectors": "",
     "trizone/testing/check": "session call_sites checked_program monitor observed_cluster origins pytest_check "
-    "results watchdog backoff baseline sarif second_call sources",
+    "results watchdog backoff baseline node_hook sarif second_call sources",
     "trizone/cluster/archive": "folder keys",
     "trizone/cluster/catalog": "",
     "trizone/cluster/requests": "detours executor fan_out lane pushed_catalog",

@@ -28,6 +28,8 @@ ALLOWED = {
     "trizone/operator_tools/launcher/launcher.py": "run serve _start_up",
     "trizone/operator_tools/launcher/regions.py": "_run",
     "trizone/operator_tools/launcher/supervisor.py": "*",
+    # This runs in a user's project, which has only the standard library. The task's error is a result.
+    "trizone/testing/check/plugin/second_call.py": "run_in_task",
 }
 """The functions of each file that may start a task themselves."""
 
