@@ -177,6 +177,12 @@ def create_with_the_next_number():
     put(key(str(len(rows("invoices"))), "invoices"))  # finds race
 
 
+def create_or_replace_with_a_note():
+    if get("new"):
+        put(key(uuid.uuid4().hex, "notes"))
+    put(key("new"))
+
+
 def get_or_create_a_secret():
     item = get("secret")
     if not item:
