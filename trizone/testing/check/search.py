@@ -35,8 +35,6 @@ KEPT_TRIALS: Final = 6
 """How many trials may start for one target. Those beyond `Runner.trials` replace trials that cannot be judged."""
 CALLER_TRIALS: Final = 2
 """How many trials each caller of a wrapper gets."""
-READER_TRIALS: Final = 1
-"""The same for stale reads, because nearly every function of an application may call one wrapper to read."""
 STUCK_REPEATS: Final = 12
 """How often a stuck batch comes back. That outlasts a loop of one attempt and ten retries."""
 MADE_UP: Final = (ONLY_ITEM, STUCK_BATCH)
@@ -160,9 +158,7 @@ class TrialSearch:
         """Return whether the target needs another trial now."""
         if target.kind == "race" or any(each.is_paused for each in target.routes):
             return False
-        trials = runner.trials
-        if all(each.depth for each in target.routes):
-            trials = READER_TRIALS if target.kind == "stale-read" else CALLER_TRIALS
+        trials = CALLER_TRIALS if all(each.depth for each in target.routes) else runner.trials
         has_trials_left = target.exercised < trials and self._started[target.kind, target.site] < KEPT_TRIALS
         return has_trials_left and bool(target.waiting)
 
