@@ -90,7 +90,7 @@ def define_run(run: Parser) -> None:
         help="write the findings of --check to this file, as JSON (default: none)",
     )
     run.add_argument("--sarif", type=Path, metavar="FILE", help="write the findings as SARIF (default: none)")
-    run.add_argument("--fail-on-race", action="store_true", help="with --pytest, let a confirmed race fail the check")
+    run.add_argument("--fail-on-race", action="store_true", help="fail the check for a confirmed race; needs --pytest")
     run.add_argument(
         "--baseline", type=Path, metavar="FILE", help="accept the findings of this earlier report (default: none)"
     )
