@@ -24,6 +24,7 @@ from typing import Final, NamedTuple, TypeAlias
 from trizone.testing.check.model import (
     CALLERS_MAX,
     ONLY_ITEM,
+    PATHS_MAX,
     STUCK_BATCH,
     CallSite,
     Exchange,
@@ -108,7 +109,7 @@ def candidates(test: str, run: RecordedRun, deciding: DecidingReads) -> Iterator
 
 def _stale_read(read: Exchange, write: Exchange) -> Candidate:
     """Return a candidate without a trial. Its blame goes no further than the function that both reads and writes."""
-    joint = max(joint_depth(read, write), read.origin.consumers)
+    joint = max(joint_depth(read, write), min(read.origin.consumers, len(read.origin.callers)))
     return Candidate("stale-read", read, depth=min(read.origin.forwarders, joint), depth_max=joint)
 
 
@@ -208,4 +209,16 @@ def _hidden_write(exchanges: list[Exchange], position: int) -> int | None:
             found = earlier
         if each.lag == read.lag == "stale-index":
             break
+    if found is None or not any(_may_change_answer(each, read) for each in exchanges[found:position]):
+        return None
     return found
+
+
+def _may_change_answer(earlier: Exchange, read: Exchange) -> bool:
+    """Return whether a request has written an item that had or has the key values which the read seeks, or may have."""
+    if not earlier.writes or earlier.error:
+        return False
+    if len(earlier.effects) < len(earlier.keys):
+        return True
+    items = (item for effect in earlier.effects for item in (effect.before, effect.after))
+    return any(len(item) >= PATHS_MAX or read.sought.items() <= item.items() for item in items)

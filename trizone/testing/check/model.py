@@ -21,6 +21,8 @@ PAGE_REPEATS_MAX: Final = 100
 """How often the same first page is cut. A loop that asks for it so often would never end."""
 Values: TypeAlias = dict[str, str]
 """A nested value as short texts by path, such as {"address.city": "Oslo"}."""
+PATHS_MAX: Final = 200
+"""How many of an item's values are recorded."""
 CALLERS_MAX: Final = 30
 _TIME: Final = re.compile(r"\d{4}-?\d\d-?\d\d[T _]\d\d|\d\d:\d\d:\d\d|(?<![\d.])1\d{9}")
 
@@ -141,6 +143,8 @@ class Exchange:
     is_filtered: bool = False
     has_whole_key: bool = False
     """Whether a page's request fixes the table's whole key, or both key attributes of an index."""
+    sought: Values = field(default_factory=dict)
+    """The strings that a Query's key attributes must equal."""
     condition: Literal["", "exists", "other"] = ""
     """A write's condition: none, only `attribute_exists`, or anything else."""
     start: str = ""
@@ -180,7 +184,7 @@ class Ending(NamedTuple):
     @property
     def is_error(self) -> bool:
         """Whether the function has raised, or has returned an HTTP status of an error."""
-        statuses = (text for path, text in self.result.items() if "status" in path.lower())
+        statuses = (text for path, text in self.result.items() if "status" in path.lower() and "*" not in path)
         return self.has_raised or any(re.fullmatch(r"[45]\d\d", each) for each in statuses)
 
 

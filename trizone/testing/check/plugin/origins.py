@@ -21,7 +21,7 @@ from json import dumps
 from types import FrameType
 from typing import Any, Final, Literal, NamedTuple, TypeAlias
 
-from trizone.testing.check.model import FAILED_WRITE, REMAINDERS, SECOND_CALL, Ending, Origin, Trial
+from trizone.testing.check.model import FAILED_WRITE, REMAINDERS, SECOND_CALL, CallSite, Ending, Origin, Trial
 from trizone.testing.check.plugin.arguments import consumers, forwarders, is_sized_by_caller
 from trizone.testing.check.plugin.backoff import ShortBackoff
 from trizone.testing.check.plugin.call_sites import CallerFrame, CallSites, qualified_name, stack_of
@@ -64,6 +64,7 @@ class Origins:
         self._stacks: dict[str, list[FrameType]] = {}  # by request id: the application's frames
         self._looked: dict[str, bool] = {}  # by request id: whether the remainder was read
         self._returns: ReturnWatch | None = None  # only during a rerun
+        self._only_watched: CallSite | None = None  # the trial's site, if results elsewhere do not matter
         self._repeats: Trial | None = None  # the trial that still has to call a handler twice
         patches.wrap("botocore.client", "BaseClient._make_api_call", self._call_api)
         patches.wrap("aiobotocore.client", "AioBaseClient._make_api_call", self._await_api)
@@ -74,6 +75,7 @@ class Origins:
         """Start to label a test's requests. Only a rerun is watched closely, since that takes time."""
         self.is_paused = False
         self._returns = ReturnWatch() if is_rerun else None
+        self._only_watched = trial.site if trial and trial.kind not in ("race", "duplicate-batch") else None
         self._repeats = trial if trial and trial.kind == "duplicate-batch" else None
         self.second_call = SecondCall(trial) if trial and trial.fault in (SECOND_CALL, FAILED_WRITE) else None
 
@@ -116,7 +118,7 @@ class Origins:
         """
         origin = Origin(port=port)
         _REQUEST.set("")
-        if callers := self._callers():
+        if callers := self._callers(self._only_watched):
             outermost = callers[0]
             innermost, *outer = stack_of(callers)
             parameters = _PARAMETERS.get() or {}
@@ -145,13 +147,18 @@ class Origins:
                 _REQUEST.set(request)
         return dumps(vars(origin))
 
-    def _callers(self) -> list[CallerFrame]:
-        """Return the application's frames, outermost first, including those that have started this task or thread."""
+    def _callers(self, only_watched: CallSite | None = None) -> list[CallerFrame]:
+        """Return the application's frames, outermost first, including those that have started this task or thread.
+
+        A rerun watches how they end, unless the innermost is at another line than `only_watched`.
+        """
         if self.is_paused:
             return []
         callers, is_complete = self._sites.callers(sys._getframe())
         if callers and self._returns is not None:
-            self._returns.watch([each.frame for each in callers])
+            _, file, line = callers[-1]
+            if only_watched is None or (file, line) == (only_watched.file, only_watched.line):
+                self._returns.watch([each.frame for each in callers])
         if not is_complete:
             callers = [*_STARTED_BY.get(), *callers]
         if callers and (second_call := IN_SECOND_CALL.get()):

@@ -73,11 +73,13 @@ class ReturnWatch:
         self.endings: dict[FrameType, Ending | None] = {}
         self.after_return: dict[FrameType, Callable[[], object]] = {}
         """Called once the frame has returned without an error."""
+        self._running: set[FrameType] = set()
 
     def watch(self, frames: list[FrameType]) -> None:
-        """Note these frames, and watch the calling thread."""
+        """Note these frames, and watch the calling thread until all have ended. That slows the thread down."""
         for frame in frames:
-            self.endings.setdefault(frame, None)
+            if self.endings.setdefault(frame, None) is None:
+                self._running.add(frame)
         if sys.getprofile() is None:
             sys.setprofile(self._on_event)
 
@@ -85,16 +87,18 @@ class ReturnWatch:
         """Stop watching, and let go of the frames. Other threads stop at their next event."""
         self.endings = {}
         self.after_return = {}
+        self._running = set()
 
     def _on_event(self, frame: FrameType, event: str, value: object) -> None:
         """Record the end of a watched frame. The profiler reports an exception or a suspension as a "return" too."""
-        if not self.endings:
+        if not self._running:
             sys.setprofile(None)
         elif event == "return" and frame in self.endings:
             instruction = _last_instruction(frame)
             if instruction not in _SUSPENSIONS:
                 result = result_values(value) | _held_by_arguments(frame)
                 self.endings[frame] = Ending(has_raised=instruction not in _RETURNS, result=result)
+                self._running.discard(frame)
             if instruction in _RETURNS and frame in self.after_return:
                 self._call_unwatched(self.after_return.pop(frame))
 

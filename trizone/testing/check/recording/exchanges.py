@@ -18,9 +18,8 @@ from trizone.api.members import RequestMember
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.values import canonical_value
 from trizone.router.introspection import DYNAMODB
-from trizone.testing.check.model import CallSite, Exchange, Origin, Values
+from trizone.testing.check.model import PATHS_MAX, CallSite, Exchange, Origin, Values
 
-PATHS_MAX: Final = 200
 FOUND_MAX: Final = 25
 TEXT_MAX: Final = 40
 EXPRESSION_MAX: Final = 300
@@ -31,6 +30,7 @@ _RANDOM_PART: Final = re.compile(r"[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}|(
 _LITERAL: Final = re.compile(r"'[^']*'|\b[0-9]+\b")
 _USES_OLD_VALUE: Final = re.compile(r"\bADD\b|[-+\[]|=\s*[^:\s]", re.IGNORECASE)
 """Matches an update expression whose result may depend on the stored item."""
+_REMOVES: Final = re.compile(r"\b(?:REMOVE|DELETE)\b", re.IGNORECASE)
 _THROTTLING_CODES: Final = ("ThrottlingError", "ProvisionedThroughputExceeded", "RequestLimitExceeded")
 _CONDITION_ERROR: Final = re.compile(rb"ConditionalCheckFailed|DuplicateItem")
 
@@ -82,6 +82,8 @@ def exchange_of(
         condition=_condition(body) if writes else "",
         start=_digest(body.get("ExclusiveStartKey") or body.get("NextToken")),
     )
+    if operation == "Query":
+        exchange.sought = {name: _abbreviated(value["S"]) for name, value in first.attributes.items() if "S" in value}
     if not writes and group != "transaction" and body != consistent(operation, body):
         # The read is eventually consistent, so note the fault that can make it stale.
         exchange.lag = "stale-index" if f"{first.table}/{first.index_name}" in names else "stale-reads"
@@ -159,7 +161,11 @@ def _leaves(prefix: str, members: Sequence[tuple[object, Any]]) -> Iterator[tupl
             yield from _leaves(f"{prefix}{name}.", sorted(content.items()))
         else:
             text = str(sorted(content) if isinstance(content, list) else content)
-            yield f"{prefix}{name}", text if len(text) <= TEXT_MAX else f"{text[:20]}…{_digest(text)}"
+            yield f"{prefix}{name}", _abbreviated(text)
+
+
+def _abbreviated(text: str) -> str:
+    return text if len(text) <= TEXT_MAX else f"{text[:20]}…{_digest(text)}"
 
 
 def without_random_parts(text: str) -> str:
@@ -204,6 +210,10 @@ def _is_idempotent(operation: str, body: dict[str, Any]) -> bool:
     """Return whether repeating the write is sure to change neither its effect nor its reply."""
     if operation not in ("PutItem", "DeleteItem", "UpdateItem", "BatchWriteItem"):
         return False
-    is_plain = body.keys().isdisjoint(("ConditionExpression", "Expected", "AttributeUpdates"))
+    update = body.get("UpdateExpression", "")
+    condition = _condition(body)
+    may_remove = not update or _REMOVES.search(update) or re.search(r"[.\[]", body.get("ConditionExpression", ""))
+    keeps_its_condition = condition == "exists" and not may_remove  # SET can remove only a nested attribute
+    is_plain = "AttributeUpdates" not in body and (not condition or keeps_its_condition)
     returns_old = body.get("ReturnValues", "").endswith("_OLD")
-    return is_plain and not returns_old and not _USES_OLD_VALUE.search(body.get("UpdateExpression", ""))
+    return is_plain and not returns_old and not _USES_OLD_VALUE.search(update)
