@@ -100,6 +100,13 @@ def add_and_lock_too_late(request):
         put(item | {"n": item["n"] + 1})  # finds race
 
 
+def add_and_lock_after_two_reads(request):
+    if get(request["name"]):
+        item = get(request["name"])
+        with LOCK:
+            put(item | {"n": item["n"] + 1})  # finds race
+
+
 def add_after_reading_again_under_a_lock(request):
     if get(request["name"]):
         with LOCK:
@@ -175,6 +182,17 @@ def create_under_a_random_id():
 
 def create_with_the_next_number():
     put(key(str(len(rows("invoices"))), "invoices"))  # finds race
+
+
+def create_the_next_and_the_latest_edition():
+    put(key(str(len(rows("editions"))), "editions"))  # finds race
+    put(key("latest"))
+
+
+def create_or_update_with_a_note():
+    if get("new"):
+        put(key(uuid.uuid4().hex, "notes"))
+    table.update_item(Key=key("new"), UpdateExpression="SET x = :x", ExpressionAttributeValues={":x": 1})
 
 
 def create_or_replace_with_a_note():

@@ -14,6 +14,7 @@ from typing import Final
 from trizone.testing.check.model import (
     FAILED_WRITE,
     RIVAL_WRITE,
+    Exchange,
     RecordedRun,
     SiteFinding,
     SiteVerdict,
@@ -72,7 +73,8 @@ class RaceExperiments:
         if window is None:
             return
         if calls.is_protected:
-            yield trial, self._before_the_guard(trial, calls, window)
+            for read in _reads_before_the_guard(calls, window):
+                yield trial, self._after_read(trial, trial.aimed_at(calls.run, read))
             return
         yield trial, self._against_second_call(trial, calls, window)
         # The second call has found the item as the first had read it, so its effect is the undisturbed one.
@@ -89,16 +91,9 @@ class RaceExperiments:
             overlapping = TwoCalls.of(self._rerun(between))
             yield between, judge_rival_write(rival, overlapping, serial) if overlapping else None
 
-    def _before_the_guard(self, trial: Trial, guarded: TwoCalls, window: RaceWindow) -> SiteVerdict | None:
-        """Make the second call just after the read, since the code may take its lock or read its version only later."""
-        between = guarded.run.exchanges[
-            position_of(guarded.run, window.read) + 1 : position_of(guarded.run, window.write)
-        ]
-        own = [each for each in between if not each.origin.is_second_call]
-        may_begin_guard = any(each.condition == "other" or window.key in items_read(each) for each in own)
-        if guarded.run.second_call != "blocked" and not may_begin_guard:
-            return None
-        calls = TwoCalls.of(self._rerun(replace(trial, after_read=trial.aimed_at(guarded.run, window.read))))
+    def _after_read(self, trial: Trial, at_read: Trial) -> SiteVerdict | None:
+        """Make the second call just after a read, instead of just before the write."""
+        calls = TwoCalls.of(self._rerun(replace(trial, after_read=at_read)))
         if calls is None or calls.window is None or calls.is_protected:
             return None
         return self._against_second_call(trial, calls, calls.window)
@@ -114,6 +109,17 @@ class RaceExperiments:
         again = TwoCalls.of(self._rerun(in_turn))
         repeated = judge_second_call(window, overlapping, again) if again else None
         return verdict if repeated and repeated.title == verdict.title else None
+
+
+def _reads_before_the_guard(guarded: TwoCalls, window: RaceWindow) -> list[Exchange]:
+    """Return the reads that may be unprotected, since the code may take its lock or read its version only later."""
+    run = guarded.run
+    between = run.exchanges[position_of(run, window.read) + 1 : position_of(run, window.write)]
+    own = [each for each in between if not each.origin.is_second_call]
+    later_reads = [each for each in own if window.key in items_read(each)]
+    if run.second_call == "blocked":
+        return [window.read, *later_reads[-1:]]
+    return [window.read] if later_reads or any(each.condition == "other" for each in own) else []
 
 
 def _use(waiting: WaitingTrial) -> tuple[object, ...]:

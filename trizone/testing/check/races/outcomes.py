@@ -153,7 +153,7 @@ def judge_second_call(window: RaceWindow, overlapping: TwoCalls, serial: TwoCall
     is_created_twice = effect is not None and not effect.before and bool(effect.after)
     writes_in_turn = bool(_writes_from(serial.first, window.write.stack))
     has_other_answer = not writes_in_turn and _has_other_answer(overlapping, serial)
-    has_other_key = writes_in_turn and surplus < 0 and not _rewrites_a_new_item(serial)
+    has_other_key = writes_in_turn and surplus < 0 and not _rewrites_a_new_item(serial, window)
     if is_created_twice and (has_other_answer or has_other_key):
         in_turn = "creates another item" if writes_in_turn else "answers differently"
         code = f"created the item in both calls, so that one replaced the other. In turn, the later call {in_turn}."
@@ -219,10 +219,11 @@ def _final_effects(exchanges: list[Exchange]) -> list[ItemEffect]:
     return list({effect.key: effect for each in exchanges for effect in each.effects}.values())
 
 
-def _rewrites_a_new_item(calls: TwoCalls) -> bool:
-    """Return whether the first call has replaced an item that the second had created, as an upsert does."""
-    created = {effect.key for each in calls.second for effect in each.effects if not effect.before}
-    return any(each.key in created and each.assigned is None for each in _final_effects(calls.first))
+def _rewrites_a_new_item(calls: TwoCalls, window: RaceWindow) -> bool:
+    """Return whether the first call has rewritten what the second had created in the window, as an upsert does."""
+    effects = (effect for each in _writes_from(calls.second, window.write.stack) for effect in each.effects)
+    created = {each.key for each in effects if not each.before}
+    return any(each.key in created for each in _final_effects(calls.first))
 
 
 def _has_created_more(overlapping: TwoCalls, serial: TwoCalls) -> bool:
