@@ -111,6 +111,13 @@ def retry_with_a_typo(wanted):
         reply = client.batch_write_item(RequestItems=reply["Unprocessed"])
 
 
+def retry_while_there_is_time(wanted, context=None):
+    left = puts(wanted)
+    while left := client.batch_write_item(RequestItems=left)["UnprocessedItems"]:  # suspects unprocessed
+        if context.get_remaining_time_in_millis() < 100:
+            raise TimeoutError
+
+
 def retry_and_raise(wanted):
     left = puts(wanted)
     for attempt in range(10):
@@ -122,3 +129,4 @@ def retry_and_raise(wanted):
 
 
 WITH_ONE_ITEM = [value for name, value in globals().items() if name.startswith("one_")]
+RETRYING = [value for name, value in globals().items() if name.startswith("retry_")]

@@ -28,7 +28,7 @@ def test_parallel_requests(program, filled):
     assert weakly_tested.in_any_order(program) == 4
 
 
-@each([weakly_tested.retry_and_give_up, weakly_tested.retry_with_a_typo, weakly_tested.retry_and_raise])
+@each(weakly_tested.RETRYING)
 def test_retrying(program, empty):
     program(NAMES)
     assert stored("sk") == NAMES

@@ -110,6 +110,11 @@ class Case:
             return False
         return self.run.outcome == "crash" or "ParamValidationError" in self.run.failure
 
+    @property
+    def may_lack_a_stub(self) -> bool:
+        """Whether the failure looks like that of a mock that is used up, or of a stand-in for a Lambda's context."""
+        return any(sign in self.run.failure for sign in ("StopIteration", "'get_remaining_time_in_millis'"))
+
     @cached_property
     def has_other_result(self) -> bool:
         """Whether the call into the application is known to have ended differently."""

@@ -153,8 +153,7 @@ def _after_following(case: Case, title: str, dynamodb: str) -> SiteVerdict | Non
     """Judge code that has asked for everything. Tests may count requests, so their failure alone confirms nothing."""
     if not case.has_changed or case.has_raised or case.new_paths() or not _is_followed_in_call(case):
         return None
-    is_mock_used_up = "StopIteration" in case.run.failure
-    has_lost_items = case.has_fewer_results() or (case.has_crashed and not is_mock_used_up)
+    has_lost_items = case.has_fewer_results() or (case.has_crashed and not case.may_lack_a_stub)
     may_confirm = has_lost_items or (case.has_other_data and not case.has_failed)
     return case.verdict(title, dynamodb, "asked for the rest as well.", may_confirm=may_confirm)
 
@@ -177,7 +176,8 @@ def _dropped(case: Case, last: Exchange, title: str, dynamodb: str, code: str) -
     if has_looked is False and last is hit:
         return case.verdict(title, dynamodb, code)
     if case.has_crashed and has_looked and last is hit:
-        return case.verdict(title, dynamodb, "looked at the rest, and crashed before it could ask for that.")
+        code = "looked at the rest, and crashed before it could ask for that."
+        return case.verdict(title, dynamodb, code, may_confirm=not case.may_lack_a_stub)
     if case.has_raised or case.new_paths() or (hit.writes and _has_noticed(case, last)):
         return None
     if last is hit and case.has_lost_a_flag():
