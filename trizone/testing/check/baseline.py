@@ -2,7 +2,8 @@
 
 An entry fits the sites with its kind, operation, file and function, so that edits elsewhere do not bring its finding
 back. Its fingerprint, a hash of the call's text, tells such sites apart. Reports of release 0.4.0 have no fingerprints,
-and name the request's own line in the file that ran, even if that is a wrapper or a build's copy.
+and name the request's own line in the file that ran, even if that is a wrapper or a build's copy. If it lies in a
+vendored botocore, all requests have passed it, so its entry accepts all those of its kind and operation.
 
 A route is the stack of a request: `places` in the source, and the same as `executed`.
 """
@@ -18,7 +19,7 @@ from typing import Any, NamedTuple
 
 from trizone.cluster.runtime.text_decoding import decode_text, read_limited
 from trizone.testing.check.model import KINDS, CallSite, Kind
-from trizone.testing.check.sources import SourceFiles
+from trizone.testing.check.sources import SourceFiles, is_vendored
 from trizone.testing.check.targets import CallRoute
 
 _TEXTS = ("file", "function", "operation", "table", "expression", "fingerprint", "test")
@@ -47,9 +48,17 @@ class Baseline:
         folder = path.parent if path else root
         self._files = {each.file: {each.file, os.path.relpath(folder / each.file, root)} for each in self._entries}
         self._sources = sources
+        self._in_libraries = {
+            (each.kind, each.operation)
+            for each in self._entries
+            if any(is_vendored(root / file, root) for file in self._files[each.file])
+        }
 
     def take_certain(self, routes: list[CallRoute]) -> Iterator[tuple[Kind, CallSite]]:
         """Yield the sites that are accepted before any trial, because there are as many entries as sites that fit."""
+        for route in routes:
+            if (route.kind, route.places[0].operation) in self._in_libraries:
+                yield route.kind, route.places[0]
         competing = defaultdict[tuple[Kind, frozenset[CallSite]], list[_ListedSite]](list)
         for entry in self._entries:
             sites = frozenset(site for route in routes for site in self._fitting(entry, route))

@@ -31,6 +31,15 @@ _NO_SOURCES: Final = BUILD_FOLDERS | {"node_modules", "site-packages", "__pycach
 _COMMENT: Final = re.compile(r"(?:#|//|/\*)\s*trizone:\s*accept\b([\w\s,-]*).*")
 _LAYOUT: Final = re.compile(r"\s(?:#|//)\s.*|[\s,;'\"]")
 """What a formatter or a remark may change in a call."""
+_CLIENT_LIBRARIES: Final = frozenset(("aioboto3", "aiobotocore", "aws_xray_sdk", "boto3", "botocore", "pynamodb"))
+
+
+def is_vendored(path: Path, root: Path) -> bool:
+    """Return whether the file belongs to a client library that a build has installed beside the application."""
+    if not path.is_relative_to(root):
+        return False
+    packages = (each for each in path.parents if each.name in _CLIENT_LIBRARIES)
+    return any(any(each.parent.glob(f"{each.name}-*-info")) for each in packages)
 
 
 class SourceFiles:

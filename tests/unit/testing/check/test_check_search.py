@@ -115,6 +115,14 @@ def test_a_baseline_matches_from_another_folder(tmp_path):
     assert not checked(tmp_path / "src", once, twice, baseline=tmp_path / "known.json")[1]
 
 
+@pytest.mark.parametrize(("operation", "has_failed"), [("UpdateItem", False), ("PutItem", True)])
+def test_an_old_baseline_that_names_a_vendored_library_accepts_its_operation(tmp_path, operation, has_failed):
+    (tmp_path / "build/botocore-1.40.dist-info").mkdir(parents=True)
+    entry = {"kind": "lost-reply", "file": "build/botocore/hooks.py", "function": "_emit", "operation": operation}
+    (tmp_path / "known.json").write_text(json.dumps({"findings": [entry]}))
+    assert checked(tmp_path, once, twice, baseline=tmp_path / "known.json")[1] == has_failed
+
+
 def test_a_selection_that_matches_nothing_fails(tmp_path):
     assert checked(tmp_path, once, twice, only=("app.py:4",))[1]
 

@@ -17,13 +17,13 @@ from types import CodeType, FrameType
 from typing import Final, Literal, NamedTuple
 
 from trizone.testing.check.model import CALLERS_MAX, SourceLine
+from trizone.testing.check.sources import is_vendored
 
 TEST_FOLDERS: Final = frozenset(("test", "tests", "testing", "__tests__"))
 _TEST_FILE: Final = re.compile(r"(test_.*|.*_tests?|tests?|conftest)\.py")
 _TEARDOWNS: Final = ("tearDown", "asyncTearDown")
 """unittest runs these as a part of the test."""
 _INSTALLED: Final = frozenset(("site-packages", "dist-packages"))
-_CLIENT_LIBRARIES: Final = frozenset(("aioboto3", "aiobotocore", "aws_xray_sdk", "boto3", "botocore", "pynamodb"))
 _OWN_FOLDER: Final = str(Path(__file__).parents[3]) + os.sep
 _STANDARD_LIBRARY: Final = sysconfig.get_path("stdlib") + os.sep
 
@@ -106,19 +106,12 @@ class CallSites:
             path = source
         elif filename.startswith(("<", _OWN_FOLDER, _STANDARD_LIBRARY)) or path.suffix != ".py":
             return SourceFile("library")
-        if self._is_vendored(path):
+        if is_vendored(path, self._root):
             return SourceFile("library")
         name = os.path.relpath(path, self._root)
         folders = (self._root.name, *Path(name).parts[:-1]) if path.is_relative_to(self._root) else Path(name).parts
         is_test = str(path) in self.test_files or _TEST_FILE.fullmatch(path.name) or TEST_FOLDERS.intersection(folders)
         return SourceFile("test" if is_test else "application", name)
-
-    def _is_vendored(self, path: Path) -> bool:
-        """Return whether the file belongs to a client library that a build has installed beside the application."""
-        if not path.is_relative_to(self._root):
-            return False
-        packages = (each for each in path.parents if each.name in _CLIENT_LIBRARIES)
-        return any(any(each.parent.glob(f"{each.name}-*-info")) for each in packages)
 
 
 def stack_of(callers: list[CallerFrame]) -> tuple[SourceLine, ...]:
