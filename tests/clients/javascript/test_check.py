@@ -17,6 +17,7 @@ pytestmark = [pytest.mark.slow, pytest.mark.timeout(INSTALL_SECONDS_MAX + RUN_SE
 PROJECT = HERE / "javascript"
 MAPPERS = HERE / "javascript_mappers"
 MODULES = HERE / "javascript_modules"
+HABITS = HERE / "javascript_habits"
 RUNNERS = {
     "jest": (["node_modules/.bin/jest", "--rootDir=."], "shop.test.js > countByAdding"),
     "vitest": (["node_modules/.bin/vitest", "run", "--globals"], "shop.test.js > countByAdding"),
@@ -155,6 +156,37 @@ def test_an_interrupted_first_run_writes_a_report(tmp_path):
     assert (checked.code, checked.report["findings"]) == (143, []), checked.output
 
 
+def test_an_interrupted_command_may_clean_up(tmp_path):
+    check_command(tmp_path, "sh", "-c", "trap ': > cleaned' TERM; tail -f /dev/null & kill -TERM $PPID; wait")
+    assert (tmp_path / "cleaned").exists()
+
+
+@pytest.mark.parametrize("runner", ["jest", "vitest"])
+def test_concurrent_tests_snapshots_and_mocks_of_the_file_system_are_safe(folder, runner):
+    checked = check_command(folder, *RUNNERS[runner][0], "-u", project=HABITS)
+    assert checked.findings() == marked("counter.js", project=HABITS), checked.output
+    assert {each["test"] for each in checked.report["findings"]} == {"counter.test.js > concurrent tests"}
+    assert all("The test failed" in each["evidence"] for each in checked.report["findings"])
+    assert "1 call site is not checked (counter.js:" in checked.output
+    assert '"plain"' in (folder / "__snapshots__/plain.test.js.snap").read_text()
+
+
+UNDISTURBED = {
+    "a stand-in for the SDK": "new (require('@aws-sdk/client-dynamodb').DynamoDBClient)().send()",
+    "a frozen Error": "require('@aws-sdk/client-dynamodb'); Object.freeze(Error); Promise.resolve(); 'fine'",
+    "an unusual variable": "process.env['INPUT_TABLE-NAME']",
+}
+
+
+@pytest.mark.skipif(not shutil.which("node"), reason="Node.js is not installed")
+@pytest.mark.parametrize("case", UNDISTURBED)
+def test_the_hook_leaves_a_program_as_it_is(tmp_path, case):
+    (scope := tmp_path / "node_modules/@aws-sdk").mkdir(parents=True)
+    (scope / "client-dynamodb.js").write_text("exports.DynamoDBClient = class { send() { return 'fine' } }")
+    checked = check_command(tmp_path, "INPUT_TABLE-NAME=fine", "node", "-p", UNDISTURBED[case])
+    assert "fine" in checked.output.splitlines(), checked.output
+
+
 WRAPPERS = {  # The frame stands at the "@". The values are its returners and forwarders.
     "const f = (input) => db.@send(new Query(input))": [1, 1],
     "const f = async input => (await db.@query(input)).Items": [0, 1],
@@ -180,7 +212,7 @@ WRAPPERS = {  # The frame stands at the "@". The values are its returners and fo
 @pytest.mark.parametrize("source", WRAPPERS)
 def test_wrappers_are_recognised_in_the_source(tmp_path, source):
     NodeHook(tmp_path, tmp_path, dummy_environment({}, "http://127.0.0.1:1", "us-east-1")).begin(
-        None, hides_failures=False
+        None, is_rerun=False, hides_failures=False
     )
     (tmp_path / "app.ts").write_text(source.replace("@", ""))
     lines = source.partition("@")[0].split("\n")

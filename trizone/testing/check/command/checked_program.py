@@ -26,7 +26,7 @@ from trizone.cluster.runtime.tasks import start, unwrap
 from trizone.cluster.system.processes import guarding_group
 from trizone.operator_tools.launcher.greeting import say
 from trizone.operator_tools.launcher.options import UpOptions
-from trizone.testing.check.command.node_hook import HookEvent, NodeHook, unknown_caller_lines
+from trizone.testing.check.command.node_hook import HookEvent, NodeHook, outside_test_lines, unknown_caller_lines
 from trizone.testing.check.model import REMAINDERS, Ending, Exchange, RecordedRun, Trial
 from trizone.testing.check.recording.monitor import Monitor
 from trizone.testing.check.search import Plan, Runner
@@ -48,6 +48,8 @@ REPEATS: Final = 2
 TIMEOUT_S: Final = 15.0
 """A rerun is stopped after this time plus `SLOWDOWN_MAX` times the duration of the first run."""
 SLOWDOWN_MAX: Final = 2
+GRACE_S: Final = 3.0
+"""How long a command may clean up between SIGTERM and SIGKILL."""
 OUTPUT_BYTES: Final = 20_000
 WHOLE: Final = ""
 """The name of the only test, if the command's tests are unknown."""
@@ -144,7 +146,11 @@ class _Program:
         self._usual_s = whole.seconds
         self._has_passed = code == 0
         self.warnings = unknown_caller_lines(whole.exchanges)
-        return code, _by_test(whole, events) or {WHOLE: whole}
+        runs = _by_test(whole, events)
+        if not runs:
+            return code, {WHOLE: whole}
+        self.warnings += outside_test_lines(whole.exchanges, runs)
+        return code, runs
 
     async def rerun(self, plan: Plan) -> dict[str, RecordedRun]:
         """Reset the tables, run the command with the plan's trials, and return the runs. Raises _InterruptedError."""
@@ -171,7 +177,7 @@ class _Program:
             raise _InterruptedError
         planned = list(plan) if plan and WHOLE not in plan else None
         # Failures are hidden only if that starts nothing which the first run has not started.
-        self._hook.begin(planned, hides_failures=self._has_passed and planned is not None)
+        self._hook.begin(planned, is_rerun=bool(plan), hides_failures=self._has_passed and planned is not None)
         self._monitor.begin(plan, reads_items=True)
         started_at = time.monotonic()
         code, has_ended = await self._wait(
@@ -205,6 +211,9 @@ class _Program:
             done, _ = await asyncio.wait([ending, stopping], timeout=timeout_s, return_when=asyncio.FIRST_COMPLETED)
             stopping.cancel()
             with suppress(ProcessLookupError, PermissionError):
+                if ending not in done:
+                    os.killpg(process.pid, signal.SIGTERM)
+                    await asyncio.wait([ending], timeout=GRACE_S)
                 os.killpg(process.pid, signal.SIGKILL)  # what it has left behind would disturb the next run
             code = unwrap(await ending)
         shell_code = code if code >= 0 else 128 - code

@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 import shlex
 import shutil
-from collections.abc import Mapping, Sequence
+from collections.abc import Container, Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
 from typing import Final, Literal
@@ -22,8 +22,11 @@ from trizone.toolkit.local.aws_environment import (
     NODE_HOOK,
     node_preload,
 )
+from trizone.toolkit.terminal.text import printable
 
 _SOURCES: Final = Path(__file__).with_name("hook")
+_NO_DAEMON: Final = {"NX_DAEMON": "false"}
+"""A daemon would outlive the hook's files, and still have them in its NODE_OPTIONS."""
 _NO_TASK_CACHE: Final = {"TURBO_FORCE": "false", "TURBO_CACHE": "local:,remote:", "NX_SKIP_NX_CACHE": "true"}
 """Without these, a task runner would replay an earlier run, or cache a disturbed one, as TURBO_FORCE does."""
 _RESTORED: Final = (*ENDPOINT_VARIABLES, IGNORES_ENDPOINTS, *DUMMY_KEY, *NO_OTHER_KEYS, "AWS_REGION")
@@ -61,19 +64,20 @@ class NodeHook:
             shutil.copyfile(source, folder / source.name)
         main = folder / "main.cjs"
         self._preloads = [node_preload({}, file)["NODE_OPTIONS"] for file in (NODE_HOOK, main)]
-        self.environment = {**inherited, **node_preload(inherited, main), **_NO_TASK_CACHE}
+        self.environment = {**inherited, **node_preload(inherited, main), **_NO_TASK_CACHE, **_NO_DAEMON}
         path = inherited.get("PATH", os.defpath)
         if shutil.which("node", path=path):
             self._write_shim()
             self.environment["PATH"] = f"{self._shims}{os.pathsep}{path}"
 
-    def begin(self, planned: Sequence[str] | None, *, hides_failures: bool) -> None:
+    def begin(self, planned: Sequence[str] | None, *, is_rerun: bool, hides_failures: bool) -> None:
         """Prepare a run of the `planned` tests, or of all. With `hides_failures`, Jest and Vitest end with code 0."""
         self._events.write_bytes(b"")
         settings = {
             "root": str(self._root),
             "events": str(self._events),
             "planned": planned,
+            "isRerun": is_rerun,
             "hidesFailures": hides_failures,
             "preloads": self._preloads,
             "shims": str(self._shims),
@@ -93,9 +97,25 @@ class NodeHook:
         script = (_SOURCES / "node.sh").read_text()
         script = script.replace("@PRELOADS@", shlex.join(self._preloads))
         script = script.replace("@SHIMS@", shlex.quote(str(self._shims)))
+        if os.path.exists("/bin/bash"):  # dash drops variables with names such as INPUT_TABLE-NAME
+            script = script.replace("#!/bin/sh", "#!/bin/bash --posix", 1)
         shim = self._shims / "node"
         shim.write_bytes(os.fsencode(script))
         shim.chmod(0o700)
+
+
+def outside_test_lines(exchanges: Sequence[Exchange], tests: Container[str]) -> list[str]:
+    """Return a warning about the application's sites that none of these tests reaches, or no lines."""
+    known = [each for each in exchanges if each.site is not None and not each.origin.is_unknown]
+    inside = {each.site for each in known if each.origin.test in tests}
+    outside = {str(each.site) for each in known if each.site not in inside}
+    if not outside:
+        return []
+    subject = "1 call site is" if len(outside) == 1 else f"{len(outside):,} call sites are"
+    return [
+        printable(f"Warning: {subject} not checked ({min(outside)}, for one)."),
+        "  Their requests come from outside the tests of Jest or Vitest, as from beforeAll or another process.",
+    ]
 
 
 def unknown_caller_lines(exchanges: Sequence[Exchange]) -> list[str]:

@@ -6,6 +6,7 @@ const Module = require("node:module");
 const { patchMapper } = require("./mappers.cjs");
 const { keepHookInChildren } = require("./children.cjs");
 const { labelRequests, patchClients } = require("./requests.cjs");
+const { protectJestSnapshots, protectVitestSnapshots } = require("./snapshots.cjs");
 const { adaptToTaskRunners } = require("./task_runners.cjs");
 const { patchJest } = require("./tests.cjs");
 
@@ -16,6 +17,7 @@ const JEST_RUNTIME = /(^|\/)jest-runtime($|\/build\/index\.js$)/;
 function patchModule(exported, name, from) {
   if (SDK.test(name)) patchClients(exported);
   else if (JEST_RUNTIME.test(name)) patchJest(exported?.default ?? exported, patchModule);
+  else if (name === "jest-config") protectJestSnapshots(exported);
   else patchMapper(exported, name, from);
 }
 
@@ -26,6 +28,7 @@ Module._load = function (name, parent, ...rest) {
   return exported;
 };
 adaptToTaskRunners();
+protectVitestSnapshots();
 keepHookInChildren();
 labelRequests();
 Module.syncBuiltinESMExports();

@@ -93,6 +93,7 @@ function patchClients(exported) {
     if (!prototype || patched.has(prototype) || client._isMockFunction) continue;
     patched.add(prototype);
     const base = Object.getPrototypeOf(prototype);
+    if (Object.hasOwn(prototype, "send") || !base?.send) continue; // a test's own stand-in for the SDK
     prototype.send = function (...given) {
       return followRequest(() => base.send.apply(this, given));
     };

@@ -16,16 +16,16 @@ const knownStacks = new Map(); // source maps are slow
 /** Returns an error that holds the current stack. That is cheap until the stack is read. */
 function snapshot(framesMax = FRAMES_MAX) {
   const { stackTraceLimit } = Error;
-  Error.stackTraceLimit = framesMax;
+  Reflect.set(Error, "stackTraceLimit", framesMax); // an assignment would throw if a program has frozen Error
   const error = new Error();
-  Error.stackTraceLimit = stackTraceLimit;
+  Reflect.set(Error, "stackTraceLimit", stackTraceLimit);
   return error;
 }
 
 /** Returns V8's frames of a snapshot. */
 function rawFrames(error) {
   const { prepareStackTrace } = Error;
-  Error.prepareStackTrace = (_, frames) => frames;
+  if (!Reflect.set(Error, "prepareStackTrace", (_, frames) => frames)) return [];
   try {
     return Array.isArray(error.stack) ? error.stack : [];
   } finally {
@@ -81,6 +81,7 @@ function formatted(raw) {
 /** Returns the current stack. */
 function currentStack() {
   const raw = rawFrames(snapshot());
+  if (!raw.length) return stackOf(raw, () => "");
   const twin = Error.prepareStackTrace ? undefined : snapshot(); // an older Node applies source maps only to an error
   return stackOf(raw, () => twin?.stack ?? formatted(raw));
 }

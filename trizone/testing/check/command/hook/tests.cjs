@@ -1,4 +1,5 @@
-// Follows the tests of Jest and Vitest: which one is running, and how it ends.
+// Follows the tests of Jest and Vitest: which one is running, and how it ends. The requests of a file's concurrent tests
+// cannot be told apart, so these count as one test.
 "use strict";
 const path = require("node:path");
 const { stripVTControlCharacters } = require("node:util");
@@ -9,6 +10,7 @@ const NAME_MAX = 300;
 const OUTPUT_MAX = 4000;
 
 const patched = new WeakSet();
+const failed = new Set();
 let current = { test: "", file: "" };
 
 /** Classifies a test's error, with the names of `RecordedRun.outcome`. */
@@ -28,7 +30,10 @@ function failureText(error) {
   return `${message.trim().replace(/\s+/g, " ")}\n${text}`;
 }
 
+/** Notes how a test has ended, unless another of the same concurrent tests has failed. */
 function noteOutcome(test, errors) {
+  if (failed.has(test)) return;
+  if (errors.length) failed.add(test);
   const [error] = errors;
   const output = Buffer.from(failureText(error).slice(0, OUTPUT_MAX)).toString(); // without lone surrogates
   note({ test, outcome: errors.length ? failureKind(error) : "passed", output });
@@ -41,6 +46,14 @@ function testName(file, names, known) {
   return known.get(name) > 1 ? `${name} (${known.get(name)})` : name;
 }
 
+function concurrentName(file) {
+  return `${file} > concurrent tests`;
+}
+
+function jestErrors(test) {
+  return test.errors.map((each) => (Array.isArray(each) ? each[0] : each));
+}
+
 /** Follows the tests of one Jest file. A rerun skips those after its last planned one, since no earlier one needs them. */
 function followJest(environment, testPath) {
   const file = path.relative(root, testPath);
@@ -49,7 +62,12 @@ function followJest(environment, testPath) {
   const awaited = planned && new Set(planned.filter((each) => each.startsWith(`${file} > `)));
   current = { test: "", file, isNeeded: awaited?.size !== 0 };
   environment.handleTestEvent = (event, state) => {
-    if (event.name === "test_start") {
+    if (event.test?.concurrent || event.name === "concurrent_tests_start") {
+      if (current.test !== concurrentName(file)) current = { test: concurrentName(file), file };
+      if (event.name === "test_done") noteOutcome(current.test, jestErrors(event.test));
+    } else if (event.name === "hook_start" && event.hook.type.endsWith("All")) {
+      current = { test: "", file };
+    } else if (event.name === "test_start") {
       const names = [];
       for (let each = event.test; each.parent; each = each.parent) names.unshift(each.name);
       current = { test: testName(file, names, known), file };
@@ -58,7 +76,7 @@ function followJest(environment, testPath) {
     } else if (event.name === "test_fn_success" || event.name === "test_fn_failure") {
       current = { ...current, ended: current.test, test: "" }; // what follows is its cleaning up
     } else if (event.name === "test_done") {
-      noteOutcome(current.ended ?? current.test, event.test.errors.map((each) => (Array.isArray(each) ? each[0] : each)));
+      noteOutcome(current.ended ?? current.test, jestErrors(event.test));
       current = { test: "", file };
     }
     return handleTestEvent?.(event, state);
@@ -86,18 +104,26 @@ function patchJest(Runtime, patchModule) {
 const vitestNames = new WeakMap();
 const vitestKnown = new Map();
 
+/** Returns the running tests. Vitest's current task is the latest to begin, or its suite once any has ended. */
+function runningVitestTests(task) {
+  if (task?.type === "test" && !task.concurrent) return [task];
+  const suite = task?.type === "test" ? (task.suite ?? task.file) : task;
+  return (suite?.tasks ?? []).filter((each) => each.type === "test" && each.concurrent && each.result?.state === "run");
+}
+
 /** Sets `current` to the running test, which Vitest keeps in a global variable. */
 function followVitest() {
-  const { current: task, filepath } = globalThis.__vitest_worker__ ?? {};
+  const { current: latest, filepath } = globalThis.__vitest_worker__ ?? {};
   if (!filepath) return;
   const file = path.relative(root, filepath);
-  if (task?.type === "test" && !vitestNames.has(task)) {
+  const running = runningVitestTests(latest);
+  for (const task of running.filter((each) => !vitestNames.has(each))) {
     const names = [];
     for (let each = task; each && !each.filepath; each = each.suite) names.unshift(each.name);
-    vitestNames.set(task, testName(file, names, vitestKnown));
+    vitestNames.set(task, task.concurrent ? concurrentName(file) : testName(file, names, vitestKnown));
     (task.onFinished ??= []).push(() => noteOutcome(vitestNames.get(task), task.result?.errors ?? []));
   }
-  current = { test: (task && vitestNames.get(task)) ?? "", file };
+  current = { test: vitestNames.get(running[0]) ?? "", file };
 }
 
 /** Returns the running `test` and its `file`. Each is "" if there is none, or if the runner is another. */

@@ -17,13 +17,19 @@ const DECIDING = [
   "Statement",
 ];
 const STEPS_MAX = 8;
+const TOKENS_MAX = 2000; // of one function, since the time to analyse it grows with their square
 
 const knownCalls = new Map();
 
 /** Returns what the source says about the call at which a frame stands, or undefined. */
 function callAt({ file, line, column }) {
   const key = `${file}:${line}:${column}`;
-  if (!knownCalls.has(key)) knownCalls.set(key, describeCall(tokenAt(path.resolve(settings.root, file), line, column)));
+  if (knownCalls.has(key)) return knownCalls.get(key);
+  try {
+    knownCalls.set(key, describeCall(tokenAt(path.resolve(settings.root, file), line, column)));
+  } catch {
+    knownCalls.set(key, undefined); // source that is not understood must not fail the request
+  }
   return knownCalls.get(key);
 }
 
@@ -33,6 +39,7 @@ function describeCall(token) {
   if (!around) return undefined;
   const { parameters } = around;
   const body = flattened(around.body);
+  if (body.length > TOKENS_MAX) return undefined;
   const results = body
     .slice(body.indexOf(chain[0]))
     .filter((each) => is(each, "return") && functionAround(each)?.parameters === parameters)

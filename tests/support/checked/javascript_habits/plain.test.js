@@ -1,0 +1,3 @@
+test("that no rerun needs", () => {
+  expect("plain").toMatchSnapshot();
+});
