@@ -111,7 +111,7 @@ def role_of(name: str) -> str:
 def _found(version: Version, data: Path, options: Sequence[str]) -> None:
     """Create the regions, and take over the launcher's port reservations, or a parallel test could choose the ports.
 
-    Release 0.1.0 ignores reservations. If it has chosen another cluster's port, this starts again.
+    Release 0.1.0 ignores reservations. If it has chosen another cluster's or region's port, this starts again.
     """
     while True:
         up = Up("--port", "0", "--data", str(data), *options, command=[*version, "up"])
@@ -120,7 +120,8 @@ def _found(version: Version, data: Path, options: Sequence[str]) -> None:
         finally:
             up.stop(signal.SIGTERM)
         processes = [each for path in data.rglob("ports.json") for each in json.loads(path.read_text()).values()]
-        if all(map(reserve_port, {port for each in processes for port in each.values()})):
+        processes += [json.loads(path.read_text())["replicators"] for path in data.glob("regions.json")]
+        if all(reserve_port(port) for each in processes for port in each.values()):
             return
         shutil.rmtree(data)
 
