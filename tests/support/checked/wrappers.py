@@ -135,6 +135,16 @@ def count_by_copying():
     table.put_item(Item=key("b") | {"n": 0})
 
 
+def get_lazily(**request):
+    yield table.get_item(**request)["Item"]
+
+
+def count_by_copying_a_chosen_item():
+    table.put_item(Item=key("b") | {"n": 1})
+    save_all(get_lazily(Key=key("b")))  # finds stale-read
+    table.put_item(Item=key("b") | {"n": 0})
+
+
 def count_and_poll():
     update("SET n = :n", 1)
     while not load("a")["n"]:

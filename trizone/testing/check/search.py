@@ -178,7 +178,7 @@ class TrialSearch:
             route = waiting.route
             route.waiting = [each for each in route.waiting if each is not waiting]
             self._started[target.kind, target.site] += 1
-            if test not in plan:
+            if test not in plan or _has_stalled(runs[test]):
                 route.failure = FAILS_AGAIN
             elif any(each.fault for each in runs[test].exchanges):
                 self._look_at(target, waiting._replace(trial=plan[test]), runs[test])
@@ -241,9 +241,17 @@ class TrialSearch:
                 route.note(SiteFinding(trial, case.hit, verdict, run.output))
 
     def _rerun(self, runner: Runner, plan: Plan) -> Mapping[str, RecordedRun]:
+        """Run the plan. A test that is stopped before any fault gets a second chance, as the machine may be busy."""
         runs = runner.run(plan)
-        self.reruns += len(runs)
-        return runs
+        stalled = {test: plan[test] for test, run in runs.items() if _has_stalled(run)}
+        # Among several tests, another one's fault is the likelier cause.
+        repeated = runner.run(stalled) if stalled and len(plan) == 1 else {}
+        self.reruns += len(runs) + len(repeated)
+        return {**runs, **repeated}
+
+
+def _has_stalled(run: RecordedRun) -> bool:
+    return run.outcome == "stopped" and not any(each.fault for each in run.exchanges)
 
 
 def _drop_made_up_trials(routes: list[CallRoute]) -> None:

@@ -54,6 +54,13 @@ def test_a_value_that_varies_anyway_confirms_nothing(tmp_path):
     assert (has_failed, "app.py:3: possible" in text) == (False, True)
 
 
+def test_a_rerun_that_is_stopped_before_its_fault_is_repeated(tmp_path):
+    stalled = RecordedRun([], "stopped")
+    controls, trials = iter((once(), stalled, once())), iter((stalled, twice()))
+    assert "4 reruns: 1 confirmed" in checked(tmp_path, lambda: next(controls), lambda: next(trials))[0]
+    assert "not exercised: its tests fail when they run again" in checked(tmp_path, once, lambda: stalled)[0]
+
+
 def test_a_test_that_fails_afterwards_confirms_nothing(tmp_path):
     outcomes = iter(("passed", "assertion"))
     text, has_failed = checked(tmp_path, lambda: RecordedRun([write(n="1")], next(outcomes)), twice)

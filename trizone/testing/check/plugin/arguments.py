@@ -29,11 +29,13 @@ MEMBERS_MAX: Final = 50
 
 
 def forwarders(frames: Sequence[FrameType], request: Mapping[str, Any]) -> int:
-    """Count the frames, from the first, whose arguments have the request's expression."""
+    """Count the frames, from the first, whose arguments have the request's expression, or a generator that has it."""
     name = next((each for each in DECISIVE if each in request), None)
     if name is None:
         return 0
-    return sum(1 for _ in takewhile(partial(_was_given, name, request[name]), frames))
+    count = sum(1 for _ in takewhile(partial(_was_given, name, request[name]), frames))
+    ends_with_generator = count > 0 and frames[count - 1].f_code.co_flags & inspect.CO_GENERATOR
+    return max(count, consumers(frames)) if ends_with_generator else count
 
 
 def _was_given(name: str, expression: object, frame: FrameType) -> bool:
