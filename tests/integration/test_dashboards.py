@@ -9,6 +9,7 @@ import re
 import time
 from contextlib import closing
 from pathlib import Path
+from urllib.request import urlopen
 
 import pytest
 
@@ -49,6 +50,13 @@ def metrics_named_in_the_docs() -> set[str]:
     named = re.findall(r"`((?:trizone|process)_[a-z_]+[a-z])(?:`|{)", (ROOT / "docs/running/metrics.md").read_text())
     assert len(named) > 40
     return set(named)
+
+
+def declared_without_series(data: Path) -> set[str]:
+    """Return the names of the metrics that a node declares, but that have series only during a failure."""
+    address = next(each["metrics"] for each in status_of(data)["processes"] if each["role"] == "storagenode")
+    with urlopen(f"http://{address}/metrics") as page:
+        return set(re.findall(r"# TYPE (\w+_link_broken) ", page.read().decode()))
 
 
 async def fail_a_call_of_the_cache(data: Path) -> None:
@@ -95,7 +103,8 @@ def test_every_panel_has_data(tmp_path: Path) -> None:
                 eventually(all_have_data, WAIT_S)
             except AssertionError:
                 pytest.fail(f"no data for {[each for each in missing if not has_data(viewer().series(each[1]))]}")
-            assert not metrics_named_in_the_docs() - names_known_to(prometheus)
+            unknown = metrics_named_in_the_docs() - names_known_to(prometheus) - declared_without_series(data / EAST)
+            assert not unknown, sorted(unknown)
             for panel in PANELS:
                 names = [each.name for target in panel.get("targets", ()) for each in viewer().series(target)]
                 assert all(names), panel["title"]

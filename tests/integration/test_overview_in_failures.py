@@ -58,6 +58,8 @@ HEALTHY = {
     "Degraded partitions": {"": (0, "green")},
     "Partitions that get a new replica": {"": (0, "blue")},
     "Replicas that do not work": {"": (0, "green")},
+    "Impaired nodes": {"": ("none", "green")},
+    "Broken links": {"": ("none", "green")},
 }
 
 
