@@ -58,11 +58,17 @@ def test_nodes_end_with_similar_bytes():
 def test_replicas_leave_a_disk_before_it_is_short_of_space():
     async def story(made):
         await made.write(200)
-        member = max(map(made.node, ZONE), key=lambda each: len(each.hosted_all()))
+        member = made.node(max(ZONE, key=lambda name: held(made, name)))
+        before = {each.partition_id for each in member.hosted_all()}
+
+        def has_lost_a_replica():
+            return bool(before - {each.partition_id for each in member.hosted_all()})
+
         member.disk.capacity = 1 << 30
         member.disk.capacity -= member.disk.free("data") - (1 << 20) - (200 << 10)
-        assert await made.cluster.until(lambda: len(member.hosted_all()) < 2 and converged(made.cluster), MOVE_SECONDS)
+        assert await made.cluster.until(lambda: has_lost_a_replica() and converged(made.cluster), MOVE_SECONDS)
         assert not member.node.space.short
+        assert member.name == min(ZONE, key=lambda name: held(made, name))
         await stays(made)
 
     run((1, 2, 1), story, seed=1, disk_reserve_bytes=1 << 20)
