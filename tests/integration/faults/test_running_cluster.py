@@ -1,5 +1,6 @@
 """Faults in the processes of `trizone up`, with two routers and signatures enforced."""
 
+import asyncio
 import json
 import os
 import signal
@@ -16,6 +17,7 @@ from tests.integration.faults.programs import NO_RETRIES, create_table, definiti
 from tests.support.launching import eventually, finished, is_alive, running
 from trizone.__main__ import main
 from trizone.faults import FaultError, Faults
+from trizone.operator_tools.launcher.readiness import http_get
 from trizone.toolkit.client import connect
 from trizone.toolkit.client.target import parse_endpoint
 from trizone.toolkit.local.data_directory import DataDirectory
@@ -199,6 +201,7 @@ def test_faults_end_with_their_auto_admin(data, fault):
     os.kill(pid, signal.SIGKILL)
     eventually(lambda: processes(data)[NODE].pid and main(["fault", "list", "--data", str(data)]) == 0)
     assert put(client_of(data), table) == 0
+    eventually(lambda: all(asyncio.run(http_get(each.metrics, "/metrics")) for each in processes(data).values()))
 
 
 @pytest.mark.slow
