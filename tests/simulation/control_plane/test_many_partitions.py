@@ -96,7 +96,7 @@ def test_leaders_return_after_a_stall_a_death_and_a_restart(tables, partitions, 
             await asyncio.sleep(1.0)
             await recovers(cluster, RECOVERY_SECONDS - 1.0)
         leader = max(cluster.nodes, key=led_by)
-        assert led_by(leader) == tables * partitions
+        assert led_by(leader) == len(leader.hosted_all()) >= tables * partitions  # the ledger has some too
         await leader.crash()
         with steps_take(step_seconds), leases.watch():
             await asyncio.gather(recovers(cluster), made.write(20))

@@ -27,6 +27,7 @@ def test_a_drained_nodes_replicas_move_under_writes(seed: int) -> None:
     async def story(made: MovingCluster) -> None:
         name = next(member.name for member in made.cluster.nodes if any(map(led, made.hosted(member.name))))
         await made.write(200)
+        replicas = sum(len(made.hosted(member.name)) for member in made.cluster.nodes)
         moving = asyncio.ensure_future(made.change(name, admin_pb2.NodeRequest.DRAIN))
         written = 0
         while made.hosted(name):
@@ -36,7 +37,7 @@ def test_a_drained_nodes_replicas_move_under_writes(seed: int) -> None:
         assert written > 100, "the move was over before anything was written"
         await made.moved(name)
         await made.right()
-        assert sum(len(made.hosted(member.name)) for member in made.cluster.nodes) == 9
+        assert sum(len(made.hosted(member.name)) for member in made.cluster.nodes) == replicas
 
     run((2, 2, 2), story, seed=seed, log_bytes_max=64 << 20)
 

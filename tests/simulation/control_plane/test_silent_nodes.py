@@ -7,10 +7,12 @@ from dataclasses import replace
 
 import pytest
 
+from tests.simulation.checkers.replicas import topology_of
 from tests.simulation.control_plane import moving
 from tests.simulation.control_plane.moving import log_replicas, run
 from tests.simulation.faults.storm import Storm
 from tests.simulation.harness.shape import TRIMMING, Shape
+from tests.simulation.harness.snapshot_cluster import TABLE
 from tests.simulation.scenarios.storm import Features, Plan, run_storm
 from trizone.autoadmin.plans.situation import Situation
 from trizone.storagenode.catch_up import waiting_for
@@ -33,6 +35,14 @@ def installed(made):
     return made.cluster.totals["snapshots installed"] + sum(running)
 
 
+def written_log_replica(made):
+    """Return the only log replica of the user's table. Those of the ledger get no writes."""
+    topology = topology_of(made.cluster)
+    written = {each.id for each in topology.partitions_of(topology.table_named(TABLE).id)}
+    (found,) = [each for each in log_replicas(made) if each.partition_id in written]
+    return found
+
+
 async def stand_in(made, name):
     """Kill the node, and wait until log replicas vote for all its replicas."""
     held = len(made.hosted(name))
@@ -46,10 +56,10 @@ async def away_and_back(made):
     await asyncio.sleep(10)
     before = places(made)
     await stand_in(made, "node-b")
-    positions = [each.replica.durable for each in log_replicas(made)]
+    position = written_log_replica(made).replica.durable
     await made.write(300)
     await made.rest()
-    assert all(each.replica.durable > at + 10 for each, at in zip(log_replicas(made), positions, strict=True))
+    assert written_log_replica(made).replica.durable > position + 10
     made.node("node-b").start()
     node = made.node("node-b").node
     assert await made.cluster.until(lambda: made.hosted("node-b") and not waiting_for(node), WITHIN_S)
@@ -95,12 +105,12 @@ def test_writes_on_one_full_replica_and_a_log_replica_survive_the_loss_of_the_fu
         for name in ("node-b", "node-b2", "node-b3"):
             if made.hosted(name) and not log_replicas(made):
                 await stand_in(made, name)
-        (partition,) = [each.partition_id for each in log_replicas(made)]
+        partition = written_log_replica(made).partition_id
         await made.node("node-c").crash()
-        position = log_replicas(made)[0].replica.durable
+        position = written_log_replica(made).replica.durable
         for _ in range(40):
             await made.put(40)
-        assert log_replicas(made)[0].replica.durable > position
+        assert written_log_replica(made).replica.durable > position
         await asyncio.sleep(20)
         await made.node("node-a").crash()
         made.node("node-a").lose_disk()
