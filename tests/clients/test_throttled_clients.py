@@ -22,17 +22,24 @@ def cluster():
         yield cluster
 
 
-def stored_despite_throttles(cluster):
+def throttles(cluster):
     usages = [usage for node in cluster._services.nodes for usage in node.meters.usages.values()]
-    assert sum(sum(usage.writes.throttled.values()) for usage in usages) > 0
+    return sum(sum(usage.writes.throttled.values()) for usage in usages)
+
+
+def stored_despite_throttles(cluster):
+    assert throttles(cluster) > 0
     return cluster.client().scan(TableName="throttled", Select="COUNT", ConsistentRead=True)["Count"]
 
 
 @pytest.mark.parametrize("mode", ["legacy", "standard", "adaptive"])
 def test_boto3(cluster, mode):
     table = cluster.resource(config=Config(retries={"mode": mode})).Table("throttled")
-    for item in ITEMS:
-        table.put_item(Item=item)
+    for _ in range(5):  # on a busy machine, one pass may stay below the limit
+        for item in ITEMS:
+            table.put_item(Item=item)
+        if throttles(cluster):
+            break
     assert stored_despite_throttles(cluster) == 200
 
 

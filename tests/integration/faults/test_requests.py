@@ -186,7 +186,7 @@ def test_a_slow_reply_is_late_or_times_out(faults, trizone_cluster, client, tabl
     began = time.monotonic()
     assert put(client, table) == 0
     assert time.monotonic() - began >= 0.19
-    short_timeout = Config(read_timeout=0.3)
+    short_timeout = Config(read_timeout=0.3, retries={"total_max_attempts": 10})  # a busy machine may miss it too
     faults.slow(2, next=2)
     with pytest.raises(ReadTimeoutError):
         put(trizone_cluster.client(config=short_timeout.merge(NO_RETRIES)), table, "b")

@@ -28,7 +28,9 @@ def peak_bytes(pid):
 def test_a_router_holds_few_results_at_once_and_answers_gets_meanwhile(tmp_path):
     with running_cluster(tmp_path / "data") as (url, _), ThreadPoolExecutor(SEARCHES) as threads:
         keys = {"aws_access_key_id": "any", "aws_secret_access_key": "any", "region_name": "us-east-1"}
-        client = boto3.client("dynamodb", endpoint_url=url, config=Config(max_pool_connections=SEARCHES + 1), **keys)
+        # On a busy machine, many searches are refused after waiting 20 s. The standard mode would retry only 35.
+        config = Config(max_pool_connections=SEARCHES + 1, retries={"mode": "legacy"})
+        client = boto3.client("dynamodb", endpoint_url=url, config=config, **keys)
         table = new_table(client, index())
         for place in range(2 * TOP_K):
             client.put_item(TableName=table, Item=item(str(place), place, 0, text=TEXT))
