@@ -141,7 +141,7 @@ def get_lazily(**request):
 
 def count_by_copying_a_chosen_item():
     table.put_item(Item=key("b") | {"n": 1})
-    save_all(get_lazily(Key=key("b")))  # finds stale-read
+    save_all(map(dict, get_lazily(Key=key("b"))))  # finds stale-read
     table.put_item(Item=key("b") | {"n": 0})
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import inspect
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial
-from itertools import islice, takewhile
+from itertools import chain, islice, takewhile
 from types import CellType, CodeType, FrameType, FunctionType, GeneratorType
 from typing import Any, Final
 
@@ -65,12 +65,18 @@ def _defaults(frame: FrameType) -> tuple[object, ...]:
 
 def consumers(frames: Sequence[FrameType]) -> int:
     """Count the frames, from the first, up to the last that has a running generator as an argument."""
-    if not any(each.f_code.co_flags & inspect.CO_GENERATOR for each in frames):
-        return 0
-    for count in range(len(frames), 0, -1):
-        if any(type(each) is GeneratorType and each.gi_running for each in _arguments(frames[count - 1]).values()):
+    inside = sum(1 for _ in takewhile(lambda each: not each.f_code.co_flags & inspect.CO_GENERATOR, frames))
+    for count in range(len(frames), inside, -1):
+        if any(map(_may_be_running, _arguments(frames[count - 1]).values())):
             return count
     return 0
+
+
+def _may_be_running(argument: object) -> bool:
+    """Return whether an argument is a running generator, or an iterator that may hide one."""
+    if type(argument) is GeneratorType:
+        return argument.gi_running
+    return type(argument) in (chain, islice, map, filter)
 
 
 def is_sized_by_caller(frames: Sequence[FrameType], request: Mapping[str, Any]) -> bool:
