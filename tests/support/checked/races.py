@@ -185,7 +185,10 @@ def create_with_the_next_number():
 
 
 def create_the_next_and_the_latest_edition():
-    put(key(str(len(rows("editions"))), "editions"))  # finds race
+    number = len(rows("editions"))
+    put(key(str(number), "editions"))  # finds race
+    if number:
+        put(key(str(number - 1), "editions") | {"superseded": True})
     put(key("latest"))
 
 

@@ -26,7 +26,9 @@ test.concurrent("visits", async (...given) => {
   expect(await stored("visits")).toMatchSnapshot();
 });
 
-test.concurrent("sales", async () => {
-  await countSale();
-  expect(await stored("sales")).toBe("1");
+(describe.concurrent ?? describe)("another suite", () => {
+  test.concurrent("sales", async () => {
+    await countSale();
+    expect(await stored("sales")).toBe("1");
+  });
 });

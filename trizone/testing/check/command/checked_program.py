@@ -53,6 +53,8 @@ GRACE_S: Final = 3.0
 OUTPUT_BYTES: Final = 20_000
 WHOLE: Final = ""
 """The name of the only test, if the command's tests are unknown."""
+CONCURRENT: Final = " > concurrent tests"
+"""Ends the name that the hook gives to all concurrent tests of a file."""
 FAILS: Final = "The command fails without any fault, so Trizone cannot tell what a fault changes. Make it pass first."
 
 
@@ -163,6 +165,8 @@ class _Program:
         if WHOLE in plan:
             return {WHOLE: whole}
         runs = {test: run for test, run in _by_test(whole, events).items() if test in plan}
+        if whole.outcome == "stopped":  # the end of one concurrent test does not show that the others have ended
+            runs = {test: run for test, run in runs.items() if not test.endswith(CONCURRENT)}
         # A test that has begun without ending has hung, or has ended its process. Later ones get another round.
         for test in plan.keys() - runs.keys():
             if exchanges := [each for each in whole.exchanges if each.origin.test == test]:

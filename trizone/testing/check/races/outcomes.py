@@ -223,7 +223,7 @@ def _rewrites_a_new_item(calls: TwoCalls, window: RaceWindow) -> bool:
     """Return whether the first call has rewritten what the second had created in the window, as an upsert does."""
     effects = (effect for each in _writes_from(calls.second, window.write.stack) for effect in each.effects)
     created = {each.key for each in effects if not each.before}
-    return any(each.key in created for each in _final_effects(calls.first))
+    return any(each.key in created for each in _final_effects(_writes_from(calls.first, window.write.stack)))
 
 
 def _has_created_more(overlapping: TwoCalls, serial: TwoCalls) -> bool:

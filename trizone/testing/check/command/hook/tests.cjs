@@ -107,8 +107,8 @@ const vitestKnown = new Map();
 /** Returns the running tests. Vitest's current task is the latest to begin, or its suite once any has ended. */
 function runningVitestTests(task) {
   if (task?.type === "test" && !task.concurrent) return [task];
-  const suite = task?.type === "test" ? (task.suite ?? task.file) : task;
-  return (suite?.tasks ?? []).filter((each) => each.type === "test" && each.concurrent && each.result?.state === "run");
+  const testsIn = (each) => each.tasks?.flatMap(testsIn) ?? [each];
+  return task ? testsIn(task.file ?? task).filter((each) => each.concurrent && each.result?.state === "run") : [];
 }
 
 /** Sets `current` to the running test, which Vitest keeps in a global variable. */
