@@ -44,6 +44,11 @@ def test_a_healthy_cluster_answers_every_counted_request_at_once():
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("row", sorted(ROWS.keys() - {"none", "cut from one peer, one way"}))
+@pytest.mark.parametrize("row", sorted(ROWS.keys() - {"none", "cut from one peer, one way", "refused to one router"}))
 def test_clients_feel_the_onset_and_the_replicas_recover_after_the_end(row):
     assert measure(row, load=ONSET).puts.p99_s > 0.2
+
+
+@pytest.mark.slow
+def test_clients_feel_a_reset_connection_but_wait_for_no_timeout():
+    assert 0.02 < measure("refused to one router", load=ONSET).puts.p99_s < 0.2

@@ -34,13 +34,14 @@ TABLE = {
     ],
 }
 BOUNDED = {
-    *("Topology.removals", "FairQueue._flows", "IndexReadGate._deadlines"),  # by a count
+    *("Topology.removals", "FairQueue._flows", "IndexReadGate._deadlines", "AuditLog._changes"),  # by a count
     *("RequestMetrics._tables", "RequestMetrics._named", "ReplicatedLog.entries", "MemoryState._records"),
     *("KeyHistogram._weights", "TopKeys._weights", "TopKeys._floors", "_PartitionLoad._trends"),  # the ledger's keys
     *("Consumption._minutes", "_Generation.buckets"),  # by their age
     *("Segments._files", "Segments.numbers", "Segments._sizes", "SegmentAges._since", "FrameFiles.frames"),
     *("Positions.epochs", "Positions.locations", "Log._epochs", "Log._starts"),  # both lines: by the log
     "Positions.spilled",  # by the log
+    "EventLog.events",  # by a count
     "LmdbEnvironment._copies",  # one for each store
     *("Routes._leaders", "Routes._epochs"),  # by twice the live partitions
 }
