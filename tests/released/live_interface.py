@@ -2,6 +2,7 @@
 
 import json
 import re
+import tarfile
 import urllib.error
 import urllib.request
 from collections.abc import Callable
@@ -119,10 +120,29 @@ def answer(cluster: Cluster, name: str) -> Any:
         return json.loads(sent(cluster, "lambda", name[4:].replace("UUID", shown(cluster, "trigger list")[0]["UUID"])))
     if name == "regions compare":  # it exits with 1, because one region lacks the table
         return json.loads(run_command(*name.split(), "things", "--json", "--data", cluster.folder / "data").stdout)
+    if name == "requests --recent":
+        return _failed_request(cluster)
+    if name == "audit records of support-bundle":
+        return _audit_records(cluster)
     if name == "table hot things":
         heat(cluster)
     found = shown(cluster, name)
     return [job | {"parts": {}} for job in found] if name == "jobs" else found  # parts are keyed by partition
+
+
+def _failed_request(cluster: Cluster) -> Any:
+    with suppress(ClientError):
+        cluster.client(HOME).delete_table(TableName="missing")
+    return json.loads(cluster.command("requests", "--recent", "--json", "--table", "missing").splitlines()[-1])
+
+
+def _audit_records(cluster: Cluster) -> list[Any]:
+    file = cluster.folder / "bundle.tar.gz"
+    file.unlink(missing_ok=True)
+    cluster.command("support-bundle", "--output", file)
+    with tarfile.open(file) as bundle:
+        audit = next(each for each in bundle if each.name.endswith("/audit.json"))
+        return [record for records in json.load(bundle.extractfile(audit)).values() for record in records]
 
 
 def members(values: list[Any]) -> Any:

@@ -11,14 +11,17 @@ import re
 import sys
 import tempfile
 from collections.abc import Iterator
-from contextlib import chdir, suppress
+from contextlib import chdir, redirect_stdout, suppress
 from importlib import import_module
+from io import StringIO
 from pathlib import Path
 from typing import Any, Literal, get_args, get_origin, get_type_hints
 
+import pytest
+
 import trizone
 from tests.released.checks import ROOT
-from tests.released.interfaces import LIVE_SECTIONS, RECORDED, differences, run_command
+from tests.released.interfaces import LAST_RELEASE, LIVE_SECTIONS, RECORDED, differences, run_command
 from trizone.__main__ import parser
 
 MADE_BY_TRIZONE = ("Dax", "Triggers", "FaultHandle", "DeployedStack", "SuiteServer")
@@ -214,6 +217,13 @@ def plugin() -> dict[str, Any]:
     return {"fixtures": fixtures, "adds options": hasattr(module, "pytest_addoption")}
 
 
+def pytest_options() -> list[str]:
+    """The plugin's options for pytest's command line and for its configuration file."""
+    with redirect_stdout(StringIO()) as usage:
+        pytest.main(["--help", "--noconftest"])
+    return re.findall(r"^  (-*trizone[\w-]*)", usage.getvalue(), re.MULTILINE)
+
+
 # --- files ---
 
 
@@ -254,7 +264,7 @@ def _deployed(content: str) -> dict[str, Any]:
 
 def all_differences() -> Iterator[str]:
     """The differences from every release."""
-    last = RECORDED["9000b285"]
+    last = RECORDED[LAST_RELEASE]
     accepted_settings = accepted(last["settings"])
     found = {
         "commands": dict(_parsers(parser())),
@@ -265,6 +275,7 @@ def all_differences() -> Iterator[str]:
         "faults": faults(),
         "pytest plugin": plugin(),
         "fixtures": plugin()["fixtures"],
+        "pytest options": pytest_options(),
         "alerts": re.findall(r"alert: (\w+)", (ROOT / "deploy/prometheus/trizone.rules.yml").read_text()),
         "environment": variables(ROOT),
         **files(ROOT),

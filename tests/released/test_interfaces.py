@@ -11,12 +11,19 @@ from tests.released import live_interface as live
 from tests.released.checks import ROOT, free_ports, run
 from tests.released.interfaces import LIVE_SECTIONS, RECORDED, differences, stored
 from tests.released.static_interface import described
+from trizone.faults import Faults
 
 TRIZONE = ROOT / ".venv/bin/trizone"
 DESIGNS = {
     "design check": [stored.HERE / "design.toml"],
     "design advise": ["--", sys.executable, stored.HERE / "program.py", "write"],
 }
+TROUBLES = {
+    "clocks of status": lambda faults: faults.wrong_clock(f"{live.HOME}c-1", 7200),
+    "broken_links of status": lambda faults: faults.cut_link(f"{live.HOME}a-1", f"{live.HOME}c-1"),
+    "impaired of status": lambda faults: faults.disk_full(f"{live.HOME}c-1"),
+}
+"""The lists of the status that are empty in a healthy cluster, each with a fault that fills it."""
 OF_GLOBAL_TABLES = "GlobalTableVersion|MultiRegionConsistency|Replicas|LatestStream(Arn|Label)|StreamSpecification"
 """The members that the described table has only with several regions."""
 
@@ -55,7 +62,7 @@ def test_json_metrics_routes_and_operations_are_kept(regions, tmp_path):
         for release, recorded in RECORDED.items()
         for section in sorted(LIVE_SECTIONS & recorded.keys())
         for name in recorded[section]
-        if name not in (*DESIGNS, "console") and (regions > 1 or not re.search("regions|replicator", name))
+        if name not in (*DESIGNS, *TROUBLES, "console") and (regions > 1 or not re.search("regions|replicator", name))
     ]
 
     def compare():
@@ -81,7 +88,7 @@ def test_json_metrics_routes_and_operations_are_kept(regions, tmp_path):
 def test_the_json_of_designs_is_kept(command):
     words = [TRIZONE, *command.split(), "--json", *DESIGNS[command]]
     shown = json.loads(subprocess.run(words, stdout=subprocess.PIPE, env=stored.base.environment()).stdout)
-    for release in ("81e4d903", "9000b285"):
+    for release in ("81e4d903", "9000b285", "edb68f94"):
         assert not list(differences(RECORDED[release]["JSON"][command], live.members([shown]), release, "JSON"))
 
 
@@ -92,3 +99,14 @@ def test_the_pages_of_the_console_are_kept(tmp_path):
         cluster.client(live.HOME).create_table(TableName="things", BillingMode="PAY_PER_REQUEST", **live.SCHEMA)
         expected = RECORDED["288832b"]["routes"]["console"]
         assert {path: live.get(f"127.0.0.1:{port}", path)[0] for path in expected} == expected
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("name", TROUBLES)
+def test_the_status_of_a_troubled_cluster_is_kept(name, tmp_path):
+    cluster = stored.Cluster(TRIZONE, tmp_path, [live.HOME], {})
+    with stored.running(cluster, 0, []):
+        cluster.client(live.HOME).create_table(TableName="things", BillingMode="PAY_PER_REQUEST", **live.SCHEMA)
+        with TROUBLES[name](Faults(cluster.endpoints[live.HOME])):
+            entries = live.until(lambda: live.shown(cluster, "status").get(name.split()[0]))
+    assert not list(differences(RECORDED["edb68f94"]["JSON"][name], live.members([entries]), "JSON", name))
