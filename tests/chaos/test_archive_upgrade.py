@@ -9,10 +9,10 @@ from pathlib import Path
 import pytest
 
 from tests.chaos.harness.deployment import CURRENT, deployed
-from tests.chaos.harness.real_cluster import until
 from tests.simulation.checkers.restores import recovery_request, table_request
 from tests.support.launching import version_at
 from tests.support.samples.grouped_table import index_request
+from tests.support.waiting import eventually_async
 from trizone.cluster.features import SUPPORTED_LEVEL
 from trizone.cluster.objects.folder import FolderStore
 from trizone.operator_tools.backup.verify import ArchiveCheck
@@ -39,7 +39,7 @@ async def test_each_backup_and_moment_of_an_upgrade_restores(roles: tuple[str, .
             moment = {"SourceTableName": "orders", "RestoreDateTime": time, "TargetTableName": f"{name}-moment"}
             await client.call("RestoreTableToPointInTime", moment)
             for table in (f"{name}-backup", f"{name}-moment"):
-                await until(partial(is_active, table), f"{table} is restored")
+                await eventually_async(partial(is_active, table), f"{table} is restored")
                 assert (await client.call("Scan", {"TableName": table, "ConsistentRead": True}))["Count"] == number + 1
 
         async def is_active(table: str) -> bool:
@@ -55,13 +55,13 @@ async def test_each_backup_and_moment_of_an_upgrade_restores(roles: tuple[str, .
             for name in region.names(role):
                 await region.stop(name)
                 await region.start(CURRENT, name)
-                await until(partial(region.get, name, "/readyz?synced"), f"{name} is in sync")
+                await eventually_async(partial(region.get, name, "/readyz?synced"), f"{name} is in sync")
                 await region.healthy()
                 await step()
             await check(len(sources) - 1, role)
         await region.reaches("feature_level", SUPPORTED_LEVEL)
         await step()
-        await until(has_manifests, "every backup has a manifest")
+        await eventually_async(has_manifests, "every backup has a manifest")
         for number in range(0, len(sources), 3):
             await check(number, f"after-{number}")
         await client.close()
@@ -86,18 +86,18 @@ async def test_imports_restores_and_backfills_go_on_through_an_upgrade_to_sorted
             return table in (await client.call("ListTables", {}))["TableNames"]
 
         async def counted(table: str, **index: str) -> int:
-            await until(partial(has_ended, "DescribeTable", {"TableName": table}), f"{table} is filled")
+            await eventually_async(partial(has_ended, "DescribeTable", {"TableName": table}), f"{table} is filled")
             request, found = {"TableName": table, "Select": "COUNT", **index}, 0
             while "LastEvaluatedKey" in (page := await client.call("Scan", request)):
                 request["ExclusiveStartKey"], found = page["LastEvaluatedKey"], found + page["Count"]
             return found + page["Count"]
 
         await client.call("ImportTable", {**source, "TableCreationParameters": table_request("first")})
-        await until(partial(is_listed, "first"), "the import has created its table")
+        await eventually_async(partial(is_listed, "first"), "the import has created its table")
         assert await counted("first") == count
         created = await client.call("CreateBackup", {"TableName": "first", "BackupName": "one"})
         backup = {"BackupArn": created["BackupDetails"]["BackupArn"]}
-        await until(partial(has_ended, "DescribeBackup", backup), "the backup is available")
+        await eventually_async(partial(has_ended, "DescribeBackup", backup), "the backup is available")
         for role in ("storagenode", "autoadmin", "router", "none"):
             *earlier, last = region.names(role) or [""]
             for name in (*earlier, last):
@@ -105,12 +105,12 @@ async def test_imports_restores_and_backfills_go_on_through_an_upgrade_to_sorted
                     await client.call("UpdateTable", index_request("first", role))
                     await client.call("ImportTable", {**source, "TableCreationParameters": table_request(f"{role}-in")})
                     await client.call("RestoreTableFromBackup", {**backup, "TargetTableName": f"{role}-back"})
-                    await until(partial(is_listed, f"{role}-in"), "the import has created its table")
+                    await eventually_async(partial(is_listed, f"{role}-in"), "the import has created its table")
                     assert not await has_ended("DescribeTable", {"TableName": f"{role}-back"})
                 if name:
                     await region.stop(name)
                     await region.start(CURRENT, name)
-                    await until(partial(region.get, name, "/readyz?synced"), f"{name} is in sync")
+                    await eventually_async(partial(region.get, name, "/readyz?synced"), f"{name} is in sync")
             if role == "router":
                 await region.reaches("feature_level", SUPPORTED_LEVEL)
             found = [await counted(f"{role}-in"), await counted(f"{role}-back"), await counted("first", IndexName=role)]

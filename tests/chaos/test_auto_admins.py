@@ -11,9 +11,10 @@ from typing import Any
 import pytest
 
 from tests.chaos.harness.http_client import HttpClient
-from tests.chaos.harness.real_cluster import RealCluster, running_cluster, until
+from tests.chaos.harness.real_cluster import RealCluster, running_cluster
 from tests.chaos.harness.report import Report
 from tests.support.launching import status_of
+from tests.support.waiting import eventually_async
 
 MEMBERS = ("auto-admin", "auto-admin-2", "auto-admin-3")
 MAKERS = 2
@@ -54,7 +55,7 @@ class Makers:
         async def enough() -> bool:
             return len(self.made) >= wanted
 
-        await until(enough, "tables are made", self.made)
+        await eventually_async(enough, "tables are made", self.made)
 
 
 def _definition(name: str) -> dict[str, Any]:
@@ -83,7 +84,7 @@ async def whole(cluster: RealCluster) -> str:
             return ""
         return next(name for name, role in seen.items() if role == "leader")
 
-    return await until(one_leads, "one of auto-admin's members leads and two follow", seen)
+    return await eventually_async(one_leads, "one of auto-admin's members leads and two follow", seen)
 
 
 async def tables(client: HttpClient) -> list[str]:
@@ -144,7 +145,7 @@ async def _without_auto_admin(cluster: RealCluster, client: HttpClient, table: s
             outcome = await client.send("PutItem", {"TableName": table, "Item": {"id": {"S": "a"}, "n": {"N": "7"}}})
             return outcome.error == ""
 
-        await until(written, "a router that has just started takes a write")
+        await eventually_async(written, "a router that has just started takes a write")
         got = await client.call("GetItem", {"TableName": table, "Key": {"id": {"S": "a"}}, "ConsistentRead": True})
         assert got["Item"]["n"] == {"N": "7"}
     finally:

@@ -15,9 +15,10 @@ import boto3
 import pytest
 
 from tests.chaos.harness.real_cluster import RealCluster, running_cluster
-from tests.support.launching import eventually, finished, trizone_command
+from tests.support.launching import finished, trizone_command
 from tests.support.samples.backfills import CENTS, numbers_in, priced_table
 from tests.support.throttled import error_of
+from tests.support.waiting import eventually
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(240)]
 ITEMS, CLIENTS, SEED = 6_000, 3, 4_701
@@ -67,7 +68,7 @@ def backfilled(cluster: RealCluster, folder: Path, program: list[str]) -> tuple[
 
     def advances() -> None:
         before = scanned()
-        eventually(lambda: scanned() >= before + 200, 60)
+        eventually(lambda: scanned() >= before + 200, timeout=60)
 
     def kill_leader() -> None:
         cluster.kill(next(each.leader for each in asyncio.run(cluster.partitions()) if each.leader))

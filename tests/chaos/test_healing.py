@@ -15,10 +15,11 @@ import pytest
 
 from tests.chaos.harness.http_client import HttpClient
 from tests.chaos.harness.load import TABLE, Load, create_table, under_load, values_found
-from tests.chaos.harness.real_cluster import RealCluster, running_cluster, until
+from tests.chaos.harness.real_cluster import RealCluster, running_cluster
 from tests.chaos.harness.replicas import differing_replicas
 from tests.chaos.harness.report import Report
 from tests.support.launching import finished
+from tests.support.waiting import eventually_async
 from trizone.cluster.clients.commands import ManageNodes, NodeStatus
 from trizone.toolkit.client import connect
 
@@ -42,7 +43,7 @@ async def _healed(cluster: RealCluster, *, without: str = "") -> None:
         states = {partition.state for partition in (await asyncio.to_thread(connect(cluster.data).status)).partitions}
         return left == 0 and states == {"ok"}
 
-    await until(healed, f"all is whole without {without}")
+    await eventually_async(healed, f"all is whole without {without}")
 
 
 async def _leading(cluster: RealCluster) -> NodeStatus:
@@ -61,7 +62,7 @@ async def _wipe(cluster: RealCluster, node: NodeStatus) -> None:
         nodes = await _nodes(cluster)
         return all(each.id != node.id for each in nodes) and all(each.replicas for each in nodes)
 
-    await until(filled, f"{node.name} has filled itself again, and its old id is forgotten")
+    await eventually_async(filled, f"{node.name} has filled itself again, and its old id is forgotten")
     await _healed(cluster)
 
 
@@ -76,7 +77,7 @@ async def _lost_for_good(cluster: RealCluster) -> str:
     async def back() -> bool:
         return all(each.replicas for each in await _nodes(cluster))
 
-    await until(back, f"{node.name} takes its share again")
+    await eventually_async(back, f"{node.name} takes its share again")
     return node.name
 
 
@@ -107,7 +108,7 @@ async def _removed(cluster: RealCluster) -> str:
         answer = await asyncio.to_thread(finished, "node", "remove", node.name, "--data", str(cluster.data))
         return answer.returncode == 0
 
-    await until(removed, f"{node.name} is removed")
+    await eventually_async(removed, f"{node.name} is removed")
     assert node.name not in [each.name for each in await _nodes(cluster)]
     await _wipe(cluster, node)
     return node.name
@@ -156,7 +157,7 @@ async def test_a_log_replica_takes_writes_soon_after_a_kill_and_leaves_when_the_
         try:
             began = time.monotonic()
             cluster.kill(name)
-            await until(log_replicas_take_writes, "log replicas take writes")
+            await eventually_async(log_replicas_take_writes, "log replicas take writes")
             report.say(f"healing: log replicas took writes {time.monotonic() - began:.1f} s after the kill")
         finally:
             cluster.wake([cluster.up.process.pid])

@@ -10,8 +10,8 @@ import pytest
 
 from tests.chaos.harness.deployment import CURRENT, deployed
 from tests.chaos.harness.load import create_table
-from tests.chaos.harness.real_cluster import until
 from tests.support.launching import finished
+from tests.support.waiting import eventually_async
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(300)]
 
@@ -30,7 +30,7 @@ async def test_the_procedure_for_two_lost_members_keeps_every_table(tmp_path: Pa
         async def explained() -> bool:
             return all("a majority of the members lost their state" in region.log(name) for name in members)
 
-        await until(explained, "every member logs the cause")
+        await eventually_async(explained, "every member logs the cause")
         assert [await region.get(name, "/readyz") for name in members] == [None] * 3
         await region.reaches("leader_known", 0)
 
@@ -57,4 +57,4 @@ async def test_a_removed_node_is_not_ready(tmp_path: Path) -> None:
         async def runs_but_is_not_ready() -> bool:
             return await region.get(node, "/readyz") is None and await region.get(node, "/healthz") is not None
 
-        await until(runs_but_is_not_ready, "the removed node fails its readiness check")
+        await eventually_async(runs_but_is_not_ready, "the removed node fails its readiness check")

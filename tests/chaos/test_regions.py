@@ -22,10 +22,10 @@ from typing import Any, Final
 import pytest
 
 from tests.chaos.harness.http_client import GaveUp, Refused
-from tests.chaos.harness.real_cluster import until
 from tests.chaos.harness.real_region import RealRegion
 from tests.chaos.harness.report import Report
 from tests.support.launching import finished
+from tests.support.waiting import eventually_async
 
 REGIONS: Final = ("us-east-1", "eu-west-1")
 TABLE: Final = "contested"
@@ -82,7 +82,7 @@ class Load:
         async def enough() -> bool:
             return all(region.succeeded >= wanted.get(region.name, 0) for region in self.regions)
 
-        await until(enough, "writes succeed in every region", wanted)
+        await eventually_async(enough, "writes succeed in every region", wanted)
 
     async def stop(self) -> None:
         """Every writer ends what it has begun."""
@@ -138,11 +138,11 @@ async def make_table(regions: list[Region]) -> None:
     attributes, keys = [{"AttributeName": "id", "AttributeType": "S"}], [{"AttributeName": "id", "KeyType": "HASH"}]
     definition = {"TableName": TABLE, "AttributeDefinitions": attributes, "KeySchema": keys}
     await first.call("CreateTable", {**definition, "BillingMode": "PAY_PER_REQUEST"})
-    await until(lambda: _status(first), "the table is made")
+    await eventually_async(lambda: _status(first), "the table is made")
     updates = [{"Create": {"RegionName": second.name}}]
     await first.call("UpdateTable", {"TableName": TABLE, "ReplicaUpdates": updates})
     for region, other in ((first, second), (second, first)):
-        await until(lambda region=region, other=other: _joined(region, other), "both are replicas")  # type: ignore[misc]
+        await eventually_async(lambda region=region, other=other: _joined(region, other), "both are replicas")  # type: ignore[misc]
 
 
 async def _status(region: Region) -> bool:
@@ -212,7 +212,7 @@ async def run(data: Path, rounds: int, report: Report) -> None:
                 return await regions[0].items() == await regions[1].items()
             return False
 
-        await until(alike, "both regions hold the same")
+        await eventually_async(alike, "both regions hold the same")
         left = await regions[0].items()
         compared = await asyncio.to_thread(finished, "regions", "compare", TABLE, "--data", str(data))
     assert compared.returncode == 0, compared.stdout + compared.stderr

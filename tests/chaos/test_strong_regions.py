@@ -10,13 +10,13 @@ import pytest
 
 from tests.chaos.harness.gaps import longest_gap
 from tests.chaos.harness.http_client import Refused
-from tests.chaos.harness.real_cluster import until
 from tests.chaos.harness.real_region import RealRegion
 from tests.chaos.harness.workloads import SEED, working
 from tests.simulation.checkers.journals import unlinearizable
 from tests.simulation.workloads.client import Reply
 from tests.simulation.workloads.items import TABLE, table_definition
 from tests.simulation.workloads.strong import KEYS, StrongHistory, StrongWorkload
+from tests.support.waiting import eventually_async
 
 REGIONS = ("us-east-1", "us-east-2", "us-west-2")
 CLIENTS = 2
@@ -69,12 +69,12 @@ async def make_table(replicas, witness):
         return table["TableStatus"] == "ACTIVE" and len(active) == count
 
     await first.call("CreateTable", table_definition())
-    await until(partial(is_active, first, 0), "the table is made")
+    await eventually_async(partial(is_active, first, 0), "the table is made")
     body = {"ReplicaUpdates": [{"Create": {"RegionName": each.name}} for each in others]}
     body |= {"GlobalTableWitnessUpdates": [{"Create": {"RegionName": witness}}]} if witness else {}
     await first.call("UpdateTable", {"TableName": TABLE, "MultiRegionConsistency": "STRONG", **body})
     for region in replicas:
-        await until(partial(is_active, region, len(others)), "the table is strong")
+        await eventually_async(partial(is_active, region, len(others)), "the table is strong")
 
 
 def writes_of(history, region):
@@ -89,7 +89,7 @@ async def more_writes(history, regions):
     async def enough():
         return all(sum(at > since for at in writes_of(history, each)) >= WRITES_BETWEEN for each in regions)
 
-    await until(enough, "writes succeed in every region that runs", history.unexpected)
+    await eventually_async(enough, "writes succeed in every region that runs", history.unexpected)
 
 
 @pytest.mark.slow
@@ -117,7 +117,7 @@ async def test_a_strong_table_is_linearizable_while_each_region_is_killed(tmp_pa
                 pauses.append(max(longest_gap(writes_of(history, each), began, ended) for each in others))
         for _, workload in work[::CLIENTS]:  # a lost write would make these reads unlinearizable
             for key in KEYS:
-                await until(partial(workload.get, key), f"{key} can be read")
+                await eventually_async(partial(workload.get, key), f"{key} can be read")
     finally:
         for _, client in clients:
             await client.close()

@@ -5,7 +5,8 @@ from contextlib import ExitStack
 import boto3
 import pytest
 
-from tests.support.launching import Up, eventually, running, version_at
+from tests.support.launching import Up, running, version_at
+from tests.support.waiting import eventually
 
 pytestmark = pytest.mark.slow
 EAST, WEST, OLD = REGIONS = ("us-east-1", "eu-west-1", "us-west-2")

@@ -14,9 +14,9 @@ import pytest
 from tests.chaos.harness.deployment import CURRENT, Deployment, deployed
 from tests.chaos.harness.http_client import Refused
 from tests.chaos.harness.load import TABLE, Load, create_table, under_load, values_found
-from tests.chaos.harness.real_cluster import until
 from tests.chaos.harness.report import Report
 from tests.support.launching import version_at
+from tests.support.waiting import eventually_async
 from trizone.cluster.features import SUPPORTED_LEVEL
 
 RELEASES = ("49acb17", "288832b", "81e4d903", "9000b285", "edb68f94")
@@ -47,7 +47,7 @@ async def progress(region: Deployment, load: Load) -> None:
     async def written() -> bool:
         return len(load.acknowledged) >= wanted
 
-    await until(written, "writes go on", load.failed)
+    await eventually_async(written, "writes go on", load.failed)
     assert keys <= (await contents(region))[0].keys()
 
 
@@ -74,7 +74,7 @@ async def replicated(region: Deployment, load: Load) -> None:
         found[:] = await faults(region, load)
         return not found
 
-    await until(complete, "the region has every write", found)
+    await eventually_async(complete, "the region has every write", found)
 
 
 @pytest.mark.parametrize("commit", COMMITS)
@@ -92,7 +92,7 @@ async def test_no_request_fails_during_an_upgrade_process_by_process(
                 assert await region.gauge("feature_level") <= level
                 await region.stop(name)
                 await region.start(CURRENT, name)
-                await until(partial(region.get, name, "/readyz?synced"), f"{name} is in sync")
+                await eventually_async(partial(region.get, name, "/readyz?synced"), f"{name} is in sync")
                 await region.healthy()
                 await create_table(admin, f"after-{name}")
                 await progress(region, load)
@@ -129,7 +129,7 @@ async def test_no_write_is_lost_during_an_upgrade_region_by_region(commit: str, 
                 counters = (await contents(second))[1]
                 return all(counters.get(name, 0) >= count for name, count in sent.items())
 
-            await until(arrived, "the old version takes the writes of the new")
+            await eventually_async(arrived, "the old version takes the writes of the new")
             await second.stop(*second.settings)
             await second.start(CURRENT, *second.settings)
             for region in (first, second):

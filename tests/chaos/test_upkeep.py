@@ -9,10 +9,11 @@ from pathlib import Path
 
 import pytest
 
-from tests.chaos.harness.real_cluster import RealCluster, running_cluster, until
+from tests.chaos.harness.real_cluster import RealCluster, running_cluster
 from tests.chaos.harness.report import Report
 from tests.chaos.harness.trial import Trial
 from tests.support.launching import finished
+from tests.support.waiting import eventually_async
 from trizone.toolkit.client import connect
 
 SEED = 20_268
@@ -35,7 +36,7 @@ async def emptied(cluster: RealCluster, node: str) -> None:
         seen[:] = sorted(partition.state for partition in status.partitions)
         return node not in holders and set(seen) == {"ok"}
 
-    await until(moved, f"{node} is empty", seen)
+    await eventually_async(moved, f"{node} is empty", seen)
 
 
 async def test_no_request_fails_while_every_process_is_restarted(tmp_path: Path, report: Report) -> None:

@@ -12,7 +12,8 @@ import pytest
 from prometheus_client.parser import text_string_to_metric_families
 
 from tests.support.endpoint import key, new_table
-from tests.support.launching import Up, called, eventually
+from tests.support.launching import Up, called
+from tests.support.waiting import eventually
 from trizone.dynamo.keys import partition_hash
 
 LIBRARY = next(Path("/usr/lib").glob("*/faketime/libfaketimeMT.so.1"), None)

@@ -8,7 +8,7 @@ import subprocess
 from contextlib import contextmanager
 
 from tests.clients.environments import HOME, Client, prepare
-from tests.support.launching import eventually
+from tests.support.waiting import eventually
 
 MINISTACK = Client("ministack", "", python=("ministack==1.5.33",))
 KINESALITE = Client("kinesalite", "", node=("kinesalite@3.3.3",))
@@ -42,7 +42,7 @@ def _served(server, command, port, variables):
     environment = inherited | variables | {"AWS_EC2_METADATA_DISABLED": "true"}
     with subprocess.Popen(command, cwd=HOME / server.name, env=environment) as process:
         try:
-            eventually(lambda: _listens(port), 60)
+            eventually(lambda: _listens(port), timeout=60)
             yield f"http://127.0.0.1:{port}"
         finally:
             process.terminate()

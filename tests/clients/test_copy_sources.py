@@ -10,8 +10,9 @@ import pytest
 
 from tests.clients.environments import HOME, INSTALL_SECONDS_MAX, Client, NotHereError, prepare
 from tests.clients.servers import MOTO
-from tests.support.launching import eventually, finished
+from tests.support.launching import finished
 from tests.support.samples.copied_table import fill, items_of, schema_in
+from tests.support.waiting import eventually
 from trizone import Cluster
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(INSTALL_SECONDS_MAX + 120)]
@@ -33,7 +34,7 @@ def source(request, monkeypatch):
         port = probe.getsockname()[1]
     with subprocess.Popen([*request.param.program.split(), str(port)], cwd=folder) as server:
         try:
-            eventually(lambda: _listens(port), 60)
+            eventually(lambda: _listens(port), timeout=60)
             yield request.param.name, f"http://127.0.0.1:{port}"
         finally:
             server.kill()

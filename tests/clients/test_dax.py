@@ -15,7 +15,8 @@ from tests.clients.environments import INSTALL_SECONDS_MAX
 from tests.support.doc_commands import blocks, page
 from tests.support.endpoint import n, new_table, s
 from tests.support.fakes.dax import GREETING
-from tests.support.launching import Up, eventually, finished, running, trizone_command
+from tests.support.launching import Up, finished, running, trizone_command
+from tests.support.waiting import eventually
 from trizone import Cluster
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(INSTALL_SECONDS_MAX)]
@@ -59,7 +60,7 @@ def test_names_keep_their_ids_when_the_cache_is_killed(cluster, language):
             first_cache.close()
             with cache_process(cluster, address), dax_client(language, f"dax://{address}") as new:
                 assert put(new, age=n(40)) == {}
-                eventually(lambda: "error" not in get(old), 60)  # it must use up its dead connections
+                eventually(lambda: "error" not in get(old), timeout=60)  # it must use up its dead connections
                 assert get(old) == {"Item": KEY | {"age": n(40)}}
                 assert put(old, price=n(7)) == {}
                 counts = json.loads(finished("cache", "statistics", "--json", "--dax", f"dax://{address}").stdout)

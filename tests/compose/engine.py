@@ -4,16 +4,13 @@ from __future__ import annotations
 
 import json
 import subprocess
-import time
 import urllib.error
 import urllib.request
-from collections.abc import Callable
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 ROOT = Path(__file__).resolve().parents[2]
 COMMAND_S = 240
-T = TypeVar("T")
 
 
 def docker(*arguments: str) -> str:
@@ -23,15 +20,6 @@ def docker(*arguments: str) -> str:
     )
     assert done.returncode == 0, f"docker {' '.join(arguments)}: {done.stderr[-4_000:]}"
     return done.stdout
-
-
-def eventually(what: Callable[[], T], timeout: float = 60.0) -> T:
-    """The first true answer of `what`, asked again and again. Fails the test after `timeout` seconds."""
-    deadline = time.monotonic() + timeout
-    while not (answer := what()):
-        assert time.monotonic() < deadline, f"{what} stayed {answer!r}"
-        time.sleep(0.2)
-    return answer
 
 
 class Project:

@@ -19,8 +19,9 @@ from typing import Any
 import pytest
 from botocore.exceptions import BotoCoreError, ClientError
 
-from tests.compose.engine import Project, docker, eventually
+from tests.compose.engine import Project, docker
 from tests.compose.ledger import TABLE, Ledger, connect, create
+from tests.support.waiting import eventually
 from trizone.cluster.net.grpc_transport import GrpcTransport
 from trizone.cluster.net.transport import TransportError
 
@@ -55,7 +56,7 @@ def client(project: Project) -> Any:
     project("build")
     begun = time.monotonic()
     project("up", "--detach")
-    file = eventually(lambda: _admin_file(project))
+    file = eventually(lambda: _admin_file(project), timeout=60, step=0.2)
     (credentials,) = tomllib.loads(file)["users"]["admin"]["keys"].items()
     without_retries = connect(ENDPOINT, credentials, attempts=1)
     while True:
@@ -77,7 +78,7 @@ def client(project: Project) -> Any:
 def ledger(client: Any) -> Iterator[Ledger]:
     """A writer at work; at the end of the test nothing that was acknowledged may be lost."""
     with Ledger(client) as ledger:
-        eventually(lambda: len(ledger.acknowledged) > 10)
+        eventually(lambda: len(ledger.acknowledged) > 10, timeout=60, step=0.2)
         yield ledger
     assert not ledger.lost(client)
     print(
@@ -95,7 +96,7 @@ def _admin_file(project: Project) -> str:
 def _goes_on(ledger: Ledger) -> None:
     """Writes are acknowledged after now."""
     before = len(ledger.acknowledged)
-    eventually(lambda: len(ledger.acknowledged) > before + 20)
+    eventually(lambda: len(ledger.acknowledged) > before + 20, timeout=60, step=0.2)
 
 
 def _nodes_live(project: Project) -> int:
@@ -116,7 +117,7 @@ def test_it_serves(client: Any, project: Project) -> None:
     client.put_item(TableName=TABLE, Item={"id": {"S": "a"}, "n": {"N": "1"}})
     read = client.get_item(TableName=TABLE, Key={"id": {"S": "a"}}, ConsistentRead=True)
     assert read["Item"] == {"id": {"S": "a"}, "n": {"N": "1"}}
-    assert eventually(lambda: _nodes_live(project) == 6)
+    assert eventually(lambda: _nodes_live(project) == 6, timeout=60, step=0.2)
 
 
 def test_unknown_keys_are_refused(client: Any, project: Project) -> None:
@@ -145,7 +146,7 @@ def test_an_operator_makes_users(client: Any, project: Project) -> None:
     command = ("trizone", "user", "create", "app", "--admin", "--json", "--config", "/cluster/cluster.toml")
     made = json.loads(project("exec", "-T", "router", *command))
     app = connect(ENDPOINT, (made["access_key"], made["secret"]), attempts=1)
-    assert eventually(lambda: _lists(app)) == [TABLE]
+    assert eventually(lambda: _lists(app), timeout=60, step=0.2) == [TABLE]
 
 
 def _lists(client: Any) -> list[str]:
@@ -183,7 +184,7 @@ def test_prometheus_sees_every_process(client: Any) -> None:
         return jobs
 
     wanted = {"router": 2, "storagenode": 6, "autoadmin": 3, "prometheus": 1}
-    assert eventually(lambda: up() == wanted), up()
+    assert eventually(lambda: up() == wanted, timeout=60, step=0.2), up()
     with urllib.request.urlopen("http://127.0.0.1:9093/-/ready", timeout=5) as answer:
         assert answer.status == 200
 
@@ -199,7 +200,7 @@ def test_a_killed_container(client: Any, project: Project, ledger: Ledger, servi
     if service != "haproxy":  # the only one of its kind
         _goes_on(ledger)
     docker("start", container)
-    eventually(lambda: service == "haproxy" or project.ready(service))
+    eventually(lambda: service == "haproxy" or project.ready(service), timeout=60, step=0.2)
     _goes_on(ledger)
 
 
@@ -209,7 +210,7 @@ def test_a_container_without_network(client: Any, project: Project, ledger: Ledg
     docker("network", "disconnect", "trizone_cluster", container)
     _goes_on(ledger)
     docker("network", "connect", "--alias", "storagenode-b", "trizone_cluster", container)
-    eventually(lambda: _nodes_live(project) == 6)
+    eventually(lambda: _nodes_live(project) == 6, timeout=60, step=0.2)
     _goes_on(ledger)
 
 
@@ -219,14 +220,14 @@ def test_a_killed_zone(client: Any, project: Project, ledger: Ledger) -> None:
     docker("kill", *containers)
     _goes_on(ledger)
     docker("start", *containers)
-    eventually(lambda: project.ready("storagenode-b") and _nodes_live(project) == 6)
+    eventually(lambda: project.ready("storagenode-b") and _nodes_live(project) == 6, timeout=60, step=0.2)
     _goes_on(ledger)
 
 
 def test_one_more_node_joins_by_itself(client: Any, project: Project, ledger: Ledger) -> None:
     assert client
     project("up", "--detach", "--no-recreate", "--scale", "storagenode-a=3", "storagenode-a")
-    eventually(lambda: _nodes_live(project) == 7)
+    eventually(lambda: _nodes_live(project) == 7, timeout=60, step=0.2)
     _goes_on(ledger)
 
 
@@ -242,7 +243,7 @@ def test_a_rolling_restart_is_clean(client: Any, project: Project, ledger: Ledge
             # 0 and not 137: it ended by itself, within the stop period.
             assert stopped["State"]["ExitCode"] == 0, docker("logs", "--tail", str(LOGS_LINES), container["Id"])
             docker("start", container["Id"])
-            eventually(lambda service=service: project.ready(service))  # type: ignore[misc]
+            eventually(lambda service=service: project.ready(service), timeout=60, step=0.2)  # type: ignore[misc]
     _goes_on(ledger)
     assert ledger.refused == 0
 
@@ -252,5 +253,5 @@ def test_data_outlives_the_containers(client: Any, project: Project) -> None:
         _goes_on(ledger)
     project.remove_containers()
     project("up", "--detach", "--wait", "--wait-timeout", "120")
-    eventually(lambda: not ledger.lost(client))
+    eventually(lambda: not ledger.lost(client), timeout=60, step=0.2)
     assert _nodes_live(project) == 6

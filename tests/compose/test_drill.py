@@ -7,8 +7,9 @@ import os
 
 import pytest
 
-from tests.compose.engine import Project, docker, eventually
+from tests.compose.engine import Project, docker
 from tests.support.drills import DrillCommand, fetch, printed_address
+from tests.support.waiting import eventually
 from tools.drill.containers import ContainerDeployment
 
 pytestmark = [
@@ -56,7 +57,7 @@ def test_a_drill_passes_after_interrupted_ones_and_spares_another_project(tmp_pa
     drill = DrillCommand(tmp_path, **variables)
     try:
         with drill.killed_after("Starting the Compose project"):
-            eventually(lambda: everything() - before)
+            eventually(lambda: everything() - before, timeout=60, step=0.2)
         with drill.killed_after("does not answer"):
             pass
         output = drill.pass_with_two_regions()
@@ -67,7 +68,9 @@ def test_a_drill_passes_after_interrupted_ones_and_spares_another_project(tmp_pa
             return {each["metric"]["job"]: int(each["value"][1]) for each in json.loads(fetch(query))["data"]["result"]}
 
         eventually(
-            lambda: scraped().items() >= {"storagenode": 9, "autoadmin": 4, "router": 2, "replicator": 2}.items()
+            lambda: scraped().items() >= {"storagenode": 9, "autoadmin": 4, "router": 2, "replicator": 2}.items(),
+            timeout=60,
+            step=0.2,
         )
         cached = "import os, importlib.util as u; print(os.path.exists(u.find_spec('asyncio').cached))"
         assert docker("exec", f"{ContainerDeployment(tmp_path).name}-{NODE}-1", "python3", "-c", cached) == "True\n"

@@ -13,9 +13,10 @@ from pathlib import Path
 import pytest
 from botocore.exceptions import ClientError
 
-from tests.compose.engine import ROOT, Project, docker, eventually
+from tests.compose.engine import ROOT, Project, docker
 from tests.compose.ledger import TABLE, connect, create
 from tests.support.doc_commands import blocks, page
+from tests.support.waiting import eventually
 
 pytestmark = [
     pytest.mark.skipif(
@@ -76,7 +77,11 @@ def test_a_set_up_becomes_healthy_and_serves_a_table(name, image, tmp_path):
         assert TABLE in docker("exec", container, "trizone", "tables")
         assert ("TABLES ARE LOST" in logs(container)) == is_unwritable
         assert ("--target dynamodb-local" in logs(container)) == (is_unwritable and image == "trizone")
-        eventually(lambda: "\nInitializing DynamoDB Local with the following configuration:\n" in logs(container))
+        eventually(
+            lambda: "\nInitializing DynamoDB Local with the following configuration:\n" in logs(container),
+            timeout=60,
+            step=0.2,
+        )
 
 
 def test_its_files_stay_and_a_second_key_is_mentioned_once(tmp_path):
@@ -87,7 +92,7 @@ def test_its_files_stay_and_a_second_key_is_mentioned_once(tmp_path):
         for key in ("one", "two", "three"):
             connect(ENDPOINT, (key, "any")).list_tables()
         container = project.container("dynamodb")
-        eventually(lambda: "second access key" in logs(container))
+        eventually(lambda: "second access key" in logs(container), timeout=60, step=0.2)
         assert logs(container).count("second access key") == 1
         assert "trizone table copy --from" in logs(container)
         assert "ignored -optimizeDbBeforeStartup.\n" in logs(container)
@@ -98,7 +103,7 @@ def test_its_files_stay_and_a_second_key_is_mentioned_once(tmp_path):
 def container(*arguments):
     name = docker("run", "--detach", "-p", "127.0.0.1:8020:8000", "-p", "127.0.0.1:8120:8100", *arguments).strip()
     try:
-        eventually(lambda: "CorsParams" in logs(name))
+        eventually(lambda: "CorsParams" in logs(name), timeout=60, step=0.2)
         assert any(line.startswith("Trizone is ready") for line in logs(name).splitlines())
         yield name
     finally:

@@ -9,9 +9,10 @@ from contextlib import contextmanager
 import pytest
 from botocore.exceptions import ClientError
 
-from tests.compose.engine import docker, eventually
+from tests.compose.engine import docker
 from tests.compose.ledger import TABLE, connect, create
 from tests.support.launching import finished
+from tests.support.waiting import eventually
 
 pytestmark = [
     pytest.mark.skipif(
@@ -29,7 +30,11 @@ def image():
 
 
 def wait_until_healthy(name):
-    eventually(lambda: docker("inspect", "--format", "{{.State.Health.Status}}", name).strip() == "healthy")
+    eventually(
+        lambda: docker("inspect", "--format", "{{.State.Health.Status}}", name).strip() == "healthy",
+        timeout=60,
+        step=0.2,
+    )
 
 
 @contextmanager

@@ -12,8 +12,9 @@ from typing import Any
 import pytest
 from botocore.exceptions import BotoCoreError, ClientError
 
-from tests.compose.engine import Project, docker, eventually
+from tests.compose.engine import Project, docker
 from tests.compose.ledger import TABLE, connect, create
+from tests.support.waiting import eventually
 from trizone.__main__ import main
 
 pytestmark = [
@@ -93,10 +94,10 @@ def test_two_regions_share_a_table(project: Project) -> None:
             "ACTIVE"
         ]
 
-    eventually(active)
+    eventually(active, timeout=60, step=0.2)
     here.put_item(TableName=TABLE, Item={"id": {"S": "from here"}})
     there.put_item(TableName=TABLE, Item={"id": {"S": "from there"}})
-    assert eventually(lambda: _has(there, "from here") and _has(here, "from there"))
+    assert eventually(lambda: _has(there, "from here") and _has(here, "from there"), timeout=60, step=0.2)
 
 
 @pytest.mark.parametrize("project", ["regions"], indirect=True)

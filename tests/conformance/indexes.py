@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-import time
 from collections.abc import Callable
 from typing import Any
 
 from tests.support.endpoint import Item, key_types
+from tests.support.waiting import eventually
 
 SECONDS_MAX = 30.0
 """How long an index may take to show a write, or to be made, before a test gives up."""
@@ -27,10 +27,13 @@ def definitions(*attributes: str) -> list[Item]:
     return [{"AttributeName": key, "AttributeType": type_} for key, type_ in key_types(*attributes)]
 
 
-def until(ask: Callable[[], Any], wanted: Callable[[Any], bool]) -> Any:
-    """The first answer that is wanted: indexes follow their table a little later."""
-    give_up = time.monotonic() + SECONDS_MAX
-    while not wanted(answer := ask()):
-        assert time.monotonic() < give_up, f"still {answer}"
-        time.sleep(0.01)
-    return answer
+def first_wanted(ask: Callable[[], Any], wanted: Callable[[Any], bool]) -> Any:
+    """Return the first answer that is wanted, which may be empty. Indexes follow their table a little later."""
+    last = {}
+
+    def is_wanted() -> bool:
+        last["answer"] = ask()
+        return wanted(last["answer"])
+
+    eventually(is_wanted, "the index follows its table", last, timeout=SECONDS_MAX)
+    return last["answer"]

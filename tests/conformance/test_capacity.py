@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from tests.conformance.indexes import until
+from tests.conformance.indexes import first_wanted
 from tests.support.endpoint import Client, Item, n, s
 
 KB = 1024
@@ -50,7 +50,7 @@ def reads(client: Client, table: str, kind: str, consistent: bool) -> dict[str, 
 
     def of_item(read, finds_item):
         """An eventually consistent read may still miss the item."""
-        return consumed(read() if consistent else until(read, finds_item))
+        return consumed(read() if consistent else first_wanted(read, finds_item))
 
     return {
         "get": of_item(lambda: client.get_item(TableName=table, Key=key, **asked, **strong), lambda got: "Item" in got),

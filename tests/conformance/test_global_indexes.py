@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 from botocore.exceptions import ClientError
 
-from tests.conformance.indexes import definitions, index, until
+from tests.conformance.indexes import definitions, first_wanted, index
 from tests.support.endpoint import VALIDATION, Client, Item, key_types, n, new_table, random_name, refused, s
 
 INVALID = "One or more parameter values were invalid: "
@@ -61,7 +61,7 @@ def query(client: Client, table: str, name: str, group: Item, **members: Any) ->
 
 def wait_for(client: Client, table: str, name: str, group: Item, count: int) -> list[Item]:
     """The index's items for one value of g, once there are so many."""
-    answer = until(lambda: query(client, table, name, group), lambda answer: answer["Count"] == count)
+    answer = first_wanted(lambda: query(client, table, name, group), lambda answer: answer["Count"] == count)
     items: list[Item] = answer["Items"]
     return items
 
@@ -215,7 +215,7 @@ def test_segments_of_an_index_are_disjoint_and_complete(client: Client, table: s
         ]
         return sorted(name for items in segments for name in names(items))
 
-    assert until(scanned, lambda found: len(found) >= 20) == sorted(f"{mark}{number}" for number in range(20))
+    assert first_wanted(scanned, lambda found: len(found) >= 20) == sorted(f"{mark}{number}" for number in range(20))
 
 
 WRONG: list[tuple[str, Item, str]] = [
@@ -302,7 +302,7 @@ def test_four_and_four_key_attributes(client: Client) -> None:
             (item["r1"]["S"], int(item["r2"]["N"]), bytes(item["r3"]["B"]), item["r4"]["S"]) for item in answer["Items"]
         ]
 
-    assert until(ask, lambda found: len(found) == len(rows)) == rows
+    assert first_wanted(ask, lambda found: len(found) == len(rows)) == rows
     assert ask(" AND r1 = :a AND r2 > :b", a=s("a"), b=n(0)) == rows[4:8]
     assert ask(
         " AND r2 = :b AND r1 = :a AND r3 = :c AND begins_with(r4, :d)", a=s("b"), b=n(-1), c=b(b"\xff"), d=s("l")
@@ -370,7 +370,7 @@ def test_long_and_odd_names(client: Client) -> None:
     table, by = "t" * 220 + random_name(), "i" * 255
     name = create(client, ("attrs:S",), (":attrs:S",), index(by, ":attrs"), name=table[:255])
     client.put_item(TableName=name, Item={"attrs": s("x"), ":attrs": s("y")})
-    found = until(lambda: client.scan(TableName=name, IndexName=by)["Items"], bool)
+    found = first_wanted(lambda: client.scan(TableName=name, IndexName=by)["Items"], bool)
     assert found == [{"attrs": s("x"), ":attrs": s("y")}]
     client.delete_table(TableName=name)
 
@@ -382,7 +382,7 @@ def active(client: Client, table: str) -> Any:
         indexes = shown.get("GlobalSecondaryIndexes", ())
         return shown["TableStatus"] == "ACTIVE" and all(each["IndexStatus"] == "ACTIVE" for each in indexes)
 
-    return until(lambda: client.describe_table(TableName=table)["Table"], ready)
+    return first_wanted(lambda: client.describe_table(TableName=table)["Table"], ready)
 
 
 @pytest.mark.extended
@@ -424,7 +424,7 @@ def test_an_index_is_added_to_a_full_table_while_it_is_written(client: Client) -
         writer.join()
     for group in ("g0", "g1", "g2"):
         wanted = sorted(key for key, of in written.items() if of == group)
-        until(partial(found_in, client, name, group), wanted.__eq__)
+        first_wanted(partial(found_in, client, name, group), wanted.__eq__)
     client.delete_table(TableName=name)
 
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.conformance.indexes import definitions, index, until
+from tests.conformance.indexes import definitions, first_wanted, index
 from tests.support.endpoint import VALIDATION, key, new_table, random_name, refused, s
 
 ENTRY = key(p="1", c="2", i="3")
@@ -41,7 +41,7 @@ def test_query_rejects_a_filter_on_an_unprojected_attribute(client, table, name)
 
 def test_scan_treats_an_unprojected_attribute_as_missing(client, table, name):
     request = {"TableName": table, "IndexName": name, "FilterExpression": "attribute_not_exists(extra)"}
-    assert until(lambda: client.scan(**request), lambda page: page["ScannedCount"])["Items"] == [ENTRY]
+    assert first_wanted(lambda: client.scan(**request), lambda page: page["ScannedCount"])["Items"] == [ENTRY]
 
 
 def test_only_scan_names_the_index_for_an_empty_start_key_value(client, table, name):

@@ -18,7 +18,8 @@ from typing import Any
 import boto3
 from botocore.config import Config
 
-from tests.support.launching import eventually, status_of
+from tests.support.launching import status_of
+from tests.support.waiting import eventually
 from trizone.toolkit.local.ports import HOST
 
 PROMETHEUS = shutil.which("prometheus")

@@ -26,7 +26,8 @@ from tests.integration.monitoring import (
     targets_of,
 )
 from tests.support.invoke_server import InvokeServer
-from tests.support.launching import eventually, running, status_of
+from tests.support.launching import running, status_of
+from tests.support.waiting import eventually
 from tools.dashboards.model import UNKNOWN
 from tools.dashboards.viewer import DashboardViewer, PanelSeries
 from trizone.faults import Faults
@@ -100,7 +101,7 @@ def test_every_panel_has_data(tmp_path: Path) -> None:
                 return not missing
 
             try:
-                eventually(all_have_data, WAIT_S)
+                eventually(all_have_data, timeout=WAIT_S)
             except AssertionError:
                 pytest.fail(f"no data for {[each for each in missing if not has_data(viewer().series(each[1]))]}")
             unknown = metrics_named_in_the_docs() - names_known_to(prometheus) - declared_without_series(data / EAST)

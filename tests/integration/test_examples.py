@@ -7,7 +7,8 @@ from pathlib import Path
 import pytest
 
 from examples import ecommerce, stream_aggregate, two_regions
-from tests.integration.regions.linked import Regions, until
+from tests.integration.regions.linked import Regions
+from tests.support.waiting import eventually
 
 pytestmark = pytest.mark.extended
 
@@ -31,7 +32,7 @@ def test_two_regions(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None
         endpoints = [f"http://{regions.clusters[name].router.address}" for name in regions.names]
         two_regions.run(*endpoints)
         clients = [regions.client(name) for name in regions.names]
-        until("no table is left", lambda: not any(client.list_tables()["TableNames"] for client in clients))
+        eventually(lambda: not any(client.list_tables()["TableNames"] for client in clients), "no table is left")
     said = capsys.readouterr().out
     assert "WRONG" not in said
     assert said.count("   ok  ") == 5

@@ -9,7 +9,8 @@ from pathlib import Path
 import pytest
 
 from tests.support.endpoint import connect, new_table
-from tests.support.launching import eventually, finished, running, status_of
+from tests.support.launching import finished, running, status_of
+from tests.support.waiting import eventually
 
 SUITE = Path(__file__).parents[1] / "conformance"
 

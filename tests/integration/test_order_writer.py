@@ -3,8 +3,8 @@
 import subprocess
 import sys
 
-from tests.support.launching import eventually
 from tests.support.sources import ROOT
+from tests.support.waiting import eventually
 
 
 def test_it_continues_with_the_table_of_an_earlier_run(trizone_cluster, trizone_client):

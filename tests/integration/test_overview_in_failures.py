@@ -12,7 +12,8 @@ from contextlib import contextmanager
 import pytest
 
 from tests.integration.monitoring import PROMETHEUS, TABLE, client_of, discover, load, make_table, scraping, targets_of
-from tests.support.launching import eventually, pids_of, running, status_of
+from tests.support.launching import pids_of, running, status_of
+from tests.support.waiting import eventually
 from tools.dashboards.__main__ import FOLDER
 from tools.dashboards.viewer import DashboardViewer
 from trizone.faults import Faults
@@ -235,7 +236,7 @@ def test_every_tile_tells_the_truth(tmp_path):
             with ThreadPoolExecutor() as pool, cluster.without_restarts():
                 lose_nodes(cluster, items)
                 write = pool.submit(client.put_item, TableName=TABLE, Item={"pk": {"S": "waits"}})
-                eventually(lambda: is_stalled(static), WAIT_S)
+                eventually(lambda: is_stalled(static), timeout=WAIT_S)
             write.result()
             for lose in (lose_routers, lose_auto_admin):
                 cluster.shows({})

@@ -10,7 +10,7 @@ import pytest
 import yaml
 
 from tests.integration.monitoring import PROMETHEUS, running_prometheus
-from tests.support.launching import eventually
+from tests.support.waiting import eventually
 from tools.drill.deployment import REGIONS
 from tools.drill.project import DEPLOY, DrillProject
 
@@ -57,4 +57,4 @@ def test_it_loads_the_rules_and_links_an_alert_to_the_users_runbook(project, tmp
             return [each["annotations"]["runbook_url"] for each in json.load(answer)["data"]["alerts"]]
 
     with running_prometheus(*arguments_under(tmp_path, service, mounts)) as address:
-        eventually(lambda: f"{RUNBOOK}#trizonenorouter" in links(), 30)
+        eventually(lambda: f"{RUNBOOK}#trizonenorouter" in links(), timeout=30)

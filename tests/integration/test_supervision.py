@@ -13,6 +13,7 @@ import boto3
 import pytest
 
 from tests.integration.backups.transfers import ended, items, new_table
+from tests.support.waiting import eventually_async
 from trizone import Cluster
 from trizone.cluster.net.memory_transport import MemoryNetwork
 from trizone.cluster.runtime import tasks
@@ -74,11 +75,11 @@ class Loops:
 
     async def fail(self, name: str) -> None:
         """Return once the loop has failed and as many of its kind run as before."""
-        await until(lambda: self.running[name])
+        await eventually_async(lambda: self.running[name])
         count, task = len(self.running[name]), self.running[name][0]
         self._doomed.add(task)
         task.cancel()
-        await until(lambda: not self._doomed and len(self.running[name]) >= count)
+        await eventually_async(lambda: not self._doomed and len(self.running[name]) >= count)
 
 
 def fail_once(monkeypatch: pytest.MonkeyPatch, name: str) -> list[tuple]:
@@ -93,12 +94,6 @@ def fail_once(monkeypatch: pytest.MonkeyPatch, name: str) -> list[tuple]:
 
     monkeypatch.setattr(f"trizone.{name}", run)
     return calls
-
-
-async def until(condition: Callable[[], object]) -> None:
-    async with asyncio.timeout(20):
-        while not condition():  # noqa: ASYNC110
-            await asyncio.sleep(0.005)
 
 
 async def assert_serves(cluster: Services) -> None:
@@ -120,7 +115,7 @@ async def assert_serves(cluster: Services) -> None:
         client.put_item(TableName="after", Item={"id": {"S": "a"}})
         return client.get_item(TableName="after", Key={"id": {"S": "a"}}, ConsistentRead=True)["Item"]
 
-    await until(lambda: cluster.auto_admin.live_nodes == 3)
+    await eventually_async(lambda: cluster.auto_admin.live_nodes == 3)
     assert await asyncio.to_thread(use) == {"id": {"S": "a"}}
 
 
@@ -147,7 +142,7 @@ async def test_restarting_loops_are_counted_and_run_again(tmp_path, monkeypatch)
 async def test_a_replicators_round_runs_again(tmp_path, monkeypatch, name, label):
     calls, restarts = fail_once(monkeypatch, name), tasks.RESTARTS[label]
     async with Services("us-east-1", tmp_path, MemoryNetwork(), {"peers": ("eu-west-1=elsewhere:7000",)}):
-        await until(lambda: len(calls) > 1)
+        await eventually_async(lambda: len(calls) > 1)
     assert tasks.RESTARTS[label] == restarts + 1
 
 
@@ -167,12 +162,12 @@ def test_a_job_a_link_and_a_tables_archiver_finish_their_work(tmp_path, monkeypa
         table = arn.rpartition("/")[2]
         assert ended(home, home.export_table_to_point_in_time(TableArn=arn, S3Bucket="mine"))["ItemCount"] == 1
         backup = home.create_backup(TableName=table, BackupName="first")["BackupDetails"]["BackupArn"]
-        asyncio.run(until(lambda: "AVAILABLE" in str(home.describe_backup(BackupArn=backup))))
+        asyncio.run(eventually_async(lambda: "AVAILABLE" in str(home.describe_backup(BackupArn=backup))))
         stream = {"StreamEnabled": True, "StreamViewType": "NEW_AND_OLD_IMAGES"}
         home.update_table(TableName=table, StreamSpecification=stream)
         home.update_table(TableName=table, ReplicaUpdates=[{"Create": {"RegionName": "eu-west-1"}}])
         away.get_waiter("table_exists").wait(TableName=table, WaiterConfig={"Delay": 0.05, "MaxAttempts": 400})
-        asyncio.run(until(lambda: items(away, table)))
+        asyncio.run(eventually_async(lambda: items(away, table)))
     assert tasks.RESTARTS - before == dict.fromkeys(loops, 1)
 
 
@@ -182,7 +177,7 @@ async def test_a_router_keeps_looking_for_a_new_certificate(tmp_path, monkeypatc
     monkeypatch.setattr("trizone.router.service.HttpsContext", lambda *_: https)
     monkeypatch.setattr("trizone.router.service.REFRESH_SECONDS", 0.01)
     async with Services("us-east-1", tmp_path, router_settings={"https_certificate": "any", "https_key": "any"}):
-        await until(lambda: https.refresh.call_count > 1)
+        await eventually_async(lambda: https.refresh.call_count > 1)
     assert tasks.RESTARTS["https_certificate"] == restarts + 1
 
 
@@ -192,7 +187,9 @@ async def test_each_loop_of_auto_admin_is_essential(tmp_path, monkeypatch, caplo
         for name in OF_AUTO_ADMIN:
             failed = cluster.auto_admin
             await loops.fail(name)
-            await until(lambda failed=failed: cluster.auto_admin is not failed and cluster.auto_admin.serving)
+            await eventually_async(
+                lambda failed=failed: cluster.auto_admin is not failed and cluster.auto_admin.serving
+            )
             with pytest.raises(BugError, match=name):
                 await failed.run()
             assert f"BugError: {name}" in caplog.text
@@ -215,7 +212,7 @@ async def test_each_loop_of_a_storage_node_is_essential(tmp_path, monkeypatch):
         for name in names:
             failed = cluster.nodes[0]
             await loops.fail(name)
-            await until(lambda failed=failed: cluster.nodes[0] is not failed)
+            await eventually_async(lambda failed=failed: cluster.nodes[0] is not failed)
             assert repr(failed.tasks.error) == f"BugError({name!r})"
         await assert_serves(cluster)
         assert cluster.nodes[1:] == others

@@ -8,6 +8,7 @@ import boto3
 import uvloop
 from botocore.config import Config
 
+from tests.support.waiting import eventually_async
 from trizone.testing.embedded.services import Services
 from trizone.toolkit.local.temporary import temporary_folder
 
@@ -45,15 +46,6 @@ class ThreadedServices(ExitStack):
     def run(self, coroutine):
         return asyncio.run_coroutine_threadsafe(asyncio.wait_for(coroutine, WAIT_S), self._loop).result()
 
-    def until(self, condition):
-        """Wait for a condition, which is evaluated on the cluster's loop."""
-
-        async def poll():
-            while not condition():  # noqa: ASYNC110
-                await asyncio.sleep(0.01)
-
-        self.run(poll())
-
     def hand_over_all(self):
         """Wait until every partition has had an election."""
         epochs = {}
@@ -70,4 +62,4 @@ class ThreadedServices(ExitStack):
                     node.hand_overs.to_any(hosted)
             return elected == {hosted.partition_id for _, hosted in replicas}
 
-        self.until(all_elected)
+        self.run(eventually_async(all_elected))

@@ -87,7 +87,7 @@ def _end(world: World, random: Random) -> None:
         if known is not None and known.draining and (random.random() < 0.5 or _is_last(world, node)):
             world.drain(node, draining=False)
     for _ in range(2):  # leaders come to rest after replicas
-        world.until(lambda: _is_at_rest(world), 3_000)
+        world.tick_until(lambda: _is_at_rest(world), 3_000)
         world.run(SETTLED)
     at = world.catalog.topology.at
     world.run(QUIET)

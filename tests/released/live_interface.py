@@ -13,14 +13,14 @@ from typing import Any
 from botocore.exceptions import ClientError
 
 from tests.released.interfaces import NULL, run_command, stored
-from tests.support.launching import eventually
+from tests.support.waiting import eventually
 
 Cluster, shown = stored.Cluster, stored.shown
 HOME, AWAY, WITNESS = stored.REGIONS
 KEYS = [{"AttributeName": "id", "KeyType": "HASH"}]
 SCHEMA = {"KeySchema": KEYS, "AttributeDefinitions": [{"AttributeName": "id", "AttributeType": "S"}]}
 ITEM = {"id": {"S": "1"}}
-until = partial(eventually, timeout=120)
+TIMEOUT_S = 120
 
 
 def use(cluster: Cluster) -> dict[str, Any]:
@@ -41,10 +41,13 @@ def use(cluster: Cluster) -> dict[str, Any]:
         dynamodb.put_item(TableName="things", Item=ITEM, ConditionExpression="attribute_not_exists(id)")
     with stored.started(cluster, "requests", "--json", "--table", "strong"):
         log = cluster.folder / "command.log"
-        until(lambda: dynamodb.put_item(TableName="strong", Item=ITEM) and log.read_text().count("}\n") >= 2)
+        eventually(
+            lambda: dynamodb.put_item(TableName="strong", Item=ITEM) and log.read_text().count("}\n") >= 2,
+            timeout=TIMEOUT_S,
+        )
         # The first request may have begun before anybody watched, and then has no parts.
         found["requests"] = json.loads(re.findall(r"\{.*\}", log.read_text())[1])
-    found["trigger failures"] = until(lambda: shown(cluster, f"trigger failures {carts}"))
+    found["trigger failures"] = eventually(lambda: shown(cluster, f"trigger failures {carts}"), timeout=TIMEOUT_S)
     found["user create"] = json.loads(
         cluster.command("user", "create", "one", "--key-file", cluster.folder / "key", "--json")
     )
@@ -77,7 +80,7 @@ def _replicate(dynamodb: Any) -> None:
 
 def _wait_for_tables(dynamodb: Any) -> None:
     for name in ("things", "strong", "narrow"):
-        until(lambda name=name: "ATING" not in str(dynamodb.describe_table(TableName=name)))
+        eventually(lambda name=name: "ATING" not in str(dynamodb.describe_table(TableName=name)), timeout=TIMEOUT_S)
 
 
 def heat(cluster: Cluster) -> None:

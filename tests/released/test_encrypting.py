@@ -7,7 +7,6 @@ import signal
 import socket
 import subprocess
 import sys
-import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from functools import partial
@@ -19,6 +18,7 @@ from bench.harness.calls import prepare
 from bench.harness.server import running_cluster
 from tests.released.checks import ROOT
 from tests.support.launching import version_at
+from tests.support.waiting import eventually
 
 HERE = Path(__file__).parent
 MARKER = b'{"S":"'
@@ -40,16 +40,9 @@ def plain_files(nodes):
     return [path for node in nodes for path in node.rglob("*") if path.is_file() and MARKER in path.read_bytes()]
 
 
-def until(condition):
-    deadline = time.monotonic() + SECONDS
-    while not condition():
-        assert time.monotonic() < deadline
-        time.sleep(0.005)
-
-
 def kill_while_encrypting(node):
     """The launcher starts it again."""
-    until(lambda: any(node.glob("snapshots/*-e.data")))
+    eventually(lambda: any(node.glob("snapshots/*-e.data")), timeout=SECONDS, step=0.005)
     assert not (node / "encrypted").exists()
     processes = json.loads((node.parents[1] / "run.json").read_text())["processes"]
     (pid,) = (each["pid"] for each in processes if each["name"] == node.name)
@@ -69,7 +62,7 @@ def test_released_data_is_encrypted_in_place(checks, release, name, tmp_path):
     with base.running(cluster, 0, [*expected["arguments"], *encrypting]):
         with ThreadPoolExecutor() as threads:  # either node may be first
             list(threads.map(kill_while_encrypting, nodes[:2]))
-        until(lambda: all((node / "encrypted").exists() for node in nodes))
+        eventually(lambda: all((node / "encrypted").exists() for node in nodes), timeout=SECONDS, step=0.005)
     assert not plain_files(nodes)
     with base.running(cluster, 0, [*expected["arguments"], *encrypting]):
         if release == "49acb17":
@@ -110,7 +103,11 @@ def test_released_backups_are_restored_in_an_encrypted_cluster(checks, name, tmp
     with base.running(cluster, 0, [*expected["arguments"], "--encryption-key-file", str(tmp_path / "data-keys")]):
         checks.run_commands(cluster, expected["commands"])
         assert not checks.settled(partial(checks.stored_differences, cluster, expected), SECONDS)
-        until(lambda: all(each["encryption"] != "off" for each in json.loads(cluster.command("tables", "--json"))))
+        eventually(
+            lambda: all(each["encryption"] != "off" for each in json.loads(cluster.command("tables", "--json"))),
+            timeout=SECONDS,
+            step=0.005,
+        )
         dynamodb = cluster.client(checks.HOME)
         for restore in [each for each in expected["restores"] if not each["expires"]]:
             getattr(dynamodb, restore["operation"])(TargetTableName=restore["name"], **restore["parameters"])

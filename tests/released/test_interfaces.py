@@ -11,6 +11,7 @@ from tests.released import live_interface as live
 from tests.released.checks import ROOT, free_ports, run
 from tests.released.interfaces import LIVE_SECTIONS, RECORDED, differences, stored
 from tests.released.static_interface import described
+from tests.support.waiting import eventually
 from trizone.faults import Faults
 
 TRIZONE = ROOT / ".venv/bin/trizone"
@@ -108,5 +109,5 @@ def test_the_status_of_a_troubled_cluster_is_kept(name, tmp_path):
     with stored.running(cluster, 0, []):
         cluster.client(live.HOME).create_table(TableName="things", BillingMode="PAY_PER_REQUEST", **live.SCHEMA)
         with TROUBLES[name](Faults(cluster.endpoints[live.HOME])):
-            entries = live.until(lambda: live.shown(cluster, "status").get(name.split()[0]))
+            entries = eventually(lambda: live.shown(cluster, "status").get(name.split()[0]), timeout=live.TIMEOUT_S)
     assert not list(differences(RECORDED["edb68f94"]["JSON"][name], live.members([entries]), "JSON", name))

@@ -31,9 +31,3 @@ def mutant_seeds(request):
         with FOUND_BY.open("r+") as file:
             fcntl.flock(file, fcntl.LOCK_EX)
             FOUND_BY.write_text(json.dumps(json.load(file) | {name: taken[-1]}, indent=1, sort_keys=True) + "\n")
-
-
-@pytest.fixture
-def ledger_on_first_use(monkeypatch):
-    """For stories that count replicas, and run no transaction."""
-    monkeypatch.setattr("trizone.autoadmin.early_ledger.lacks_ledger", lambda _: False)

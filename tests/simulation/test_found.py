@@ -8,6 +8,7 @@ from typing import Any
 
 from tests.simulation.harness.replicas import MANY, follower
 from tests.simulation.harness.snapshot_cluster import SnapshotCluster, run
+from tests.support.waiting import until
 from trizone.replication.changes import AddLearner
 from trizone.replication.effects import Effects, Fetch
 from trizone.replication.membership import Member
@@ -76,7 +77,7 @@ def test_a_replica_may_be_dropped_while_somebody_waits_for_its_log() -> None:
         member = made.node("node-b")
         life, node = member.lives, member.node
         assert node is not None
-        hosted = next(each for each in made.hosted("node-b") if named(each, "more"))
+        hosted = next(each for each in made.node("node-b").hosted_all() if named(each, "more"))
         peer, place = next(each for each in hosted.nodes.items() if each[1] != node.identity.node)
         link = node.peers.link(place)
         assert link is not None
@@ -104,7 +105,7 @@ def test_a_snapshot_may_come_while_somebody_waits_for_what_it_replaces() -> None
         await made.write(MANY)
         await made.rest()
         member = made.node("node-b")
-        life, (hosted, *_) = member.lives, made.hosted("node-b")
+        life, (hosted, *_) = member.lives, made.node("node-b").hosted_all()
         assert hosted.replica.first_position > 1, "the log was trimmed"
         hosted.perform(Effects(load=(1, 1)))
         await asyncio.sleep(1.0)
@@ -125,7 +126,10 @@ def test_a_change_of_members_that_was_cut_short_does_not_keep_a_replica_of_a_tab
         cluster, network = made.cluster, made.cluster.network
         names = [member.name for member in cluster.nodes]
         name, hosted = next(
-            (name, each) for name in names for each in made.hosted(name) if each.serving and named(each, "more")
+            (name, each)
+            for name in names
+            for each in made.node(name).hosted_all()
+            if each.serving and named(each, "more")
         )
         for member in cluster.members:
             if member.name != name:
@@ -138,10 +142,10 @@ def test_a_change_of_members_that_was_cut_short_does_not_keep_a_replica_of_a_tab
         assert hosted.replica.membership.version > agreed.version
         await made.client.call("DeleteTable", {"TableName": "more"})
         gone = partial(holds_none, made, hosted.partition_id)
-        assert await cluster.until(lambda: gone([other for other in names if other != name]), 20.0)
+        assert await until(lambda: gone([other for other in names if other != name]), 20.0)
         assert hosted.replica.membership.version > hosted.replica.committed_membership.version
         network.mend()
-        assert await cluster.until(lambda: gone(names), 20.0)
+        assert await until(lambda: gone(names), 20.0)
         await made.settle()
         made.check()
 
@@ -150,4 +154,4 @@ def test_a_change_of_members_that_was_cut_short_does_not_keep_a_replica_of_a_tab
 
 def holds_none(made: SnapshotCluster, partition: int, names: list[str]) -> bool:
     """Whether no node of these holds a replica of the partition."""
-    return not any(hosted.partition_id == partition for name in names for hosted in made.hosted(name))
+    return not any(hosted.partition_id == partition for name in names for hosted in made.node(name).hosted_all())

@@ -6,7 +6,7 @@ import boto3
 import pytest
 from botocore.exceptions import ClientError
 
-from tests.support.launching import eventually
+from tests.support.waiting import eventually
 
 ITEM = {"id": {"S": "1"}}
 INACCESSIBLE = "INACCESSIBLE_ENCRYPTION_CREDENTIALS"

@@ -13,7 +13,8 @@ from dataclasses import replace
 
 import pytest
 
-from tests.support.launching import Up, eventually, trizone_command
+from tests.support.launching import Up, trizone_command
+from tests.support.waiting import eventually
 from trizone.dynamo.triggers.batches import NotCalled, Record, RecordBatch, Returned
 from trizone.dynamo.triggers.mappings import EventSourceMapping
 from trizone.testing.handlers.definition import ClusterAccess, find_handler
@@ -120,7 +121,7 @@ def stack_run(cluster, folder, files, *options):
 def has_printed(run, *texts):
     """Wait for lines with these texts, in any order."""
     try:
-        eventually(lambda: all(any(text in line for line in run.lines) for text in texts), 60)
+        eventually(lambda: all(any(text in line for line in run.lines) for text in texts), timeout=60)
     except AssertionError:
         pytest.fail("\n".join([f"not all of {texts} in:", *run.lines]))
 

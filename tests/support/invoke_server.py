@@ -7,7 +7,7 @@ from contextlib import suppress
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from urllib.parse import unquote
 
-from tests.support.launching import eventually
+from tests.support.waiting import eventually
 
 
 def keys_of(event):
@@ -41,7 +41,7 @@ class InvokeServer(ThreadingHTTPServer):
 
     def keys_until(self, name, last, timeout=30):
         """The `keys`, once `last` is among them."""
-        eventually(lambda: last in self.keys(name), timeout)
+        eventually(lambda: last in self.keys(name), timeout=timeout)
         return self.keys(name)
 
 

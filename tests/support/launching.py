@@ -12,17 +12,16 @@ import subprocess
 import sys
 import threading
 import time
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, redirect_stderr, redirect_stdout
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 import pytest
 
 from tests.support.sources import HAS_GIT, ROOT
 from trizone.__main__ import main
 
-T = TypeVar("T")
 READY = "Trizone is ready at "
 START_S = 30.0
 
@@ -66,15 +65,6 @@ def called(*arguments: str) -> subprocess.CompletedProcess[str]:
     with redirect_stdout(io.StringIO()) as output, redirect_stderr(io.StringIO()) as errors:
         code = main(arguments)
     return subprocess.CompletedProcess(arguments, code, output.getvalue(), errors.getvalue())
-
-
-def eventually(what: Callable[[], T], timeout: float = 20.0) -> T:
-    """The first true answer of `what`, asked again and again. Fails the test after `timeout` seconds."""
-    deadline = time.monotonic() + timeout
-    while not (answer := what()):
-        assert time.monotonic() < deadline, f"{what} stayed {answer!r}"
-        time.sleep(0.02)
-    return answer
 
 
 class Up:

@@ -6,8 +6,9 @@ import time
 
 import pytest
 
-from tests.support.launching import eventually, is_alive
+from tests.support.launching import is_alive
 from tests.support.sources import ROOT, python_files
+from tests.support.waiting import eventually
 from tests.tiers import plans
 from tests.tiers.budgets import Budget, excesses
 from tests.tiers.plans import PYTEST, Stage

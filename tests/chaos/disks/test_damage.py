@@ -12,11 +12,11 @@ import pytest
 
 from tests.chaos.harness.damaged_cluster import ADMIN, NODES, damaged_cluster
 from tests.chaos.harness.deployment import CURRENT, deployed
-from tests.chaos.harness.real_cluster import until
 from tests.support.damage import logs, pages
 from tests.support.damage.pages import WRONG_UNTIL_SCRUB, Pages, damaged, put_back
 from tests.support.endpoint import new_table
 from tests.support.launching import finished
+from tests.support.waiting import eventually_async
 from trizone.cluster.process import EXIT_CANNOT_START
 
 OLDER_FOLDER = "folder: older"
@@ -57,7 +57,7 @@ async def cut_power_and_damage_log(cluster, victim, holder, older, damage, rando
     async def is_decided():
         return cluster.processes[victim].poll() or any(each.leader for each in (await cluster.status()).partitions)
 
-    await until(is_decided, "the victim stops or takes part")
+    await eventually_async(is_decided, "the victim stops or takes part")
 
 
 async def change_catalog(cluster, times):
@@ -114,7 +114,7 @@ async def scrubbed(cluster, name):
         seen.add(await cluster.scrubs(name))
         return len(seen) > 2 and await cluster.gauge("nodes_live") == len(NODES)
 
-    await until(is_over, "a scrub")
+    await eventually_async(is_over, "a scrub")
 
 
 @pytest.mark.timeout(3600)
@@ -185,7 +185,7 @@ async def test_the_status_says_why_a_member_of_auto_admin_has_stopped(damage, op
             client = cluster.client("maker")
             for name in ("first", "second"):  # its reply to the first has arrived once it has the second
                 await client.call("CreateTable", new_table(name, "id:S"))
-                await until(all_have_applied, "all members have the table")
+                await eventually_async(all_have_applied, "all members have the table")
             await client.close()
             await cluster.stop(victim)
             shutil.rmtree(state)

@@ -5,7 +5,8 @@ import sys
 
 import pytest
 
-from tests.support.launching import eventually, pids_of, running, status_of
+from tests.support.launching import pids_of, running, status_of
+from tests.support.waiting import eventually
 from trizone.toolkit.client import connect
 from trizone.toolkit.client.target import parse_endpoint
 
@@ -26,16 +27,16 @@ def test_the_hung_node_is_ended_and_catches_up(tmp_path):
         )
         router.call("PutItem", TableName="items", Item={"id": {"S": "before"}})
         before = pids_of(tmp_path)
-        store = eventually(lambda: next(tmp_path.glob("**/partitions/*/data.mdb"), None), 60).parent
+        store = eventually(lambda: next(tmp_path.glob("**/partitions/*/data.mdb"), None), timeout=60).parent
         (node,) = before.keys() & set(store.parts)
-        eventually(lambda: has_caught_up(tmp_path), 60)
+        eventually(lambda: has_caught_up(tmp_path), timeout=60)
 
         with open(store / "lock.mdb", "r+b") as file:
             os.pwrite(file.fileno(), b"\x02", MUTEX_OFFSET)
         router.call("PutItem", TableName="items", Item={"id": {"S": "after"}})
 
-        eventually(lambda: pids_of(tmp_path).get(node) not in (None, before[node]), 60)
-        eventually(lambda: has_caught_up(tmp_path), 60)
+        eventually(lambda: pids_of(tmp_path).get(node) not in (None, before[node]), timeout=60)
+        eventually(lambda: has_caught_up(tmp_path), timeout=60)
         assert [name for name, pid in pids_of(tmp_path).items() if pid != before[name]] == [node]
         assert router.call("Scan", TableName="items", ConsistentRead=True)["Count"] == 2
 

@@ -14,9 +14,10 @@ import pytest
 from tests.chaos.harness.calls import SEED, client_of, get_of, put_of
 from tests.chaos.harness.keys import key_in
 from tests.chaos.harness.load import Load, create_table, under_load, values_found
-from tests.chaos.harness.real_cluster import RealCluster, running_cluster, until
+from tests.chaos.harness.real_cluster import RealCluster, running_cluster
 from tests.chaos.harness.report import Report
 from tests.chaos.harness.system_calls import SystemCall, Tracer, flushed_at, sent_at
+from tests.support.waiting import eventually_async
 
 pytestmark = pytest.mark.extended
 
@@ -120,7 +121,7 @@ async def test_any_one_data_directory_may_be_lost(tmp_path: Path, report: Report
         await create_table(client)
         load = Load()
         async with under_load(load, [client_of(cluster, f"writer-{number}") for number in range(8)], SEED):
-            await until(lambda: _written(load), f"{ITEMS} writes")
+            await eventually_async(lambda: _written(load), f"{ITEMS} writes")
         partitions = await cluster.whole()
         leader = str(partitions[0].leader)
         nodes = sorted(partitions[0].positions)

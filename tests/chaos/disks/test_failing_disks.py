@@ -16,8 +16,9 @@ from tests.chaos.harness.failing_disk import FailingDisk
 from tests.chaos.harness.http_client import HttpClient
 from tests.chaos.harness.keys import key_in
 from tests.chaos.harness.load import create_table
-from tests.chaos.harness.real_cluster import PartitionView, RealCluster, running_cluster, until
+from tests.chaos.harness.real_cluster import PartitionView, RealCluster, running_cluster
 from tests.support.launching import status_of
+from tests.support.waiting import eventually_async
 from trizone.storagenode.storage.memory_environment import BYTES_MAX
 from trizone.toolkit.local.data_directory import DataDirectory
 
@@ -78,7 +79,7 @@ async def test_a_leader_whose_log_cannot_be_synced_stops_loudly_and_comes_back(
     async def told() -> bool:
         return said(cluster, victim, "The storage node stops: the log cannot be written")
 
-    await until(told, "the node says that its log cannot be written")
+    await eventually_async(told, "the node says that its log cannot be written")
     await require(client, keys)
     disk.set()
     await cluster.replaced(victim, pids[victim])
@@ -117,7 +118,7 @@ async def test_a_node_on_a_full_disk_waits_for_room_when_it_starts(cluster: Real
     async def told() -> bool:
         return said(cluster, victim, "is full", "the node starts once there is room")
 
-    await until(told, "the node says that its disk is full")
+    await eventually_async(told, "the node says that its disk is full")
     keys += await put_all(client, partition, "meanwhile")
     assert cluster.pids()[victim] == pid, "it waits, and is not started again and again"
     disk.set()
@@ -142,7 +143,7 @@ async def test_a_node_whose_directory_is_emptied_stops_and_is_rebuilt(tmp_path, 
             large = put_of("large")
             large["Item"]["text"] = {"S": "x" * 2 * BYTES_MAX}
             await client.call("PutItem", large)
-            await until(store_is_on_disk, "a store has outgrown the memory")
+            await eventually_async(store_is_on_disk, "a store has outgrown the memory")
             await cluster.whole()
         await client.close()
         launcher = DataDirectory(cluster.data).run_file().launcher  # would replace the node before its reason is seen
@@ -157,13 +158,13 @@ async def test_a_node_whose_directory_is_emptied_stops_and_is_rebuilt(tmp_path, 
         async def shows_reason():
             return "was removed while the node ran" in str(await asyncio.to_thread(status_of, cluster.data))
 
-        await until(shows_reason, "the status says why the node has stopped")
+        await eventually_async(shows_reason, "the status says why the node has stopped")
         cluster.wake([launcher])
         await cluster.replaced(name, pid)
 
         async def has_stores():
             return any(folder.glob("partitions*"))
 
-        await until(has_stores, "the empty node has replicas")
+        await eventually_async(has_stores, "the empty node has replicas")
         await cluster.whole()
     assert "was removed while the node ran" in (cluster.data / "logs" / f"{name}.log").read_text()

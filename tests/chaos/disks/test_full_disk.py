@@ -16,7 +16,8 @@ from botocore.exceptions import ClientError
 
 from tests.chaos.harness.real_cluster import free_port
 from tests.chaos.harness.small_disks import small_disks
-from tests.support.launching import Up, eventually, is_alive, status_of, trizone_command
+from tests.support.launching import Up, is_alive, status_of, trizone_command
+from tests.support.waiting import eventually
 from trizone.autoadmin.consensus.records import MemberRecord, StateWrite
 from trizone.autoadmin.consensus.state import LmdbState
 from trizone.cluster.runtime.local_disk import LocalDisk
@@ -72,7 +73,7 @@ def create(client, table):
         AttributeDefinitions=[{"AttributeName": "id", "AttributeType": "S"}],
         BillingMode="PAY_PER_REQUEST",
     )
-    eventually(lambda: client.describe_table(TableName=table)["Table"]["TableStatus"] == "ACTIVE", TIMEOUT_S)
+    eventually(lambda: client.describe_table(TableName=table)["Table"]["TableStatus"] == "ACTIVE", timeout=TIMEOUT_S)
 
 
 def accepts(client, table, count, size=10):
@@ -114,7 +115,7 @@ def test_all_disks_full(disks, tmp_path, kind, encrypted):
         client.delete_item(TableName="small", Key={"id": {"S": "19"}})
         assert count(client, "small") == 19
         filler.unlink()
-        eventually(lambda: accepts(client, "small", 30), TIMEOUT_S)
+        eventually(lambda: accepts(client, "small", 30), timeout=TIMEOUT_S)
         disks.fill(disk)
         assert all(map(is_alive, before.values()))
     disks.fill(disk)
@@ -123,7 +124,7 @@ def test_all_disks_full(disks, tmp_path, kind, encrypted):
         disks.fill(disk)
         eventually(lambda: not accepts(client, "small", 1))
         client.delete_table(TableName="large")
-        eventually(lambda: accepts(client, "small", 40), TIMEOUT_S)
+        eventually(lambda: accepts(client, "small", 40), timeout=TIMEOUT_S)
         assert count(client, "small") == 40
 
 
@@ -165,7 +166,8 @@ def test_one_disk_full(disks, tmp_path, kind):
         assert accepts(client, "items", 80)
         filler.unlink()
         eventually(
-            lambda: all(len({each["applied"] for each in p["replicas"]}) == 1 for p in partitions(data)), TIMEOUT_S
+            lambda: all(len({each["applied"] for each in p["replicas"]}) == 1 for p in partitions(data)),
+            timeout=TIMEOUT_S,
         )
         assert count(client, "items") == 80
 

@@ -15,8 +15,9 @@ from tests.chaos.harness.calls import client_of
 from tests.chaos.harness.http_client import HttpClient
 from tests.chaos.harness.keys import key_in
 from tests.chaos.harness.load import create_table
-from tests.chaos.harness.real_cluster import RealCluster, until
+from tests.chaos.harness.real_cluster import RealCluster
 from tests.chaos.harness.report import Report
+from tests.support.waiting import eventually_async
 from trizone.operator_tools.launcher.readiness import http_get
 from trizone.toolkit.local.data_directory import DataDirectory
 
@@ -56,7 +57,7 @@ async def put(client: HttpClient, table: str, key: str, size: int) -> int:
         assert outcome.error in ("", None), outcome
         return outcome.error == ""
 
-    await until(done, f"{key} is written")
+    await eventually_async(done, f"{key} is written")
     return refused
 
 
@@ -108,7 +109,7 @@ async def test_one_busy_partition_of_many_does_not_outgrow_the_log(tmp_path: Pat
             seen.update(await logs(cluster))
             return all(oldest - before[node][1] >= BOUND // SEGMENT for node, (_, oldest) in seen.items())
 
-        await until(trimmed, "every node has trimmed more than its bound", seen)
+        await eventually_async(trimmed, "every node has trimmed more than its bound", seen)
         for view in views[:: len(views) // 10]:
             key = {"TableName": view.table, "Key": {"id": {"S": key_in(view, "once")}}, "ConsistentRead": True}
             assert "Item" in await client.call("GetItem", key)

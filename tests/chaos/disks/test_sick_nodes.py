@@ -12,7 +12,7 @@ from bench.harness import load
 from bench.harness.calls import call, prepare
 from bench.harness.requests import Requests, key_of
 from bench.harness.server import impairments, running_cluster
-from tests.support.launching import eventually
+from tests.support.waiting import eventually
 from trizone.faults import Faults
 from trizone.toolkit.client import connect
 
@@ -48,9 +48,9 @@ def test_a_sick_leader_is_named_and_gives_way(reason, tmp_path):
             return named == [(sick, reason)] and leaders(status).isdisjoint({sick, None})
 
         with SICKNESSES[reason](Faults(endpoint, ("", "")), sick):
-            eventually(is_spared, 60)
+            eventually(is_spared, timeout=60)
         assert impairments(data)
-        eventually(lambda: not connect(data).status().impaired, 60)
+        eventually(lambda: not connect(data).status().impaired, timeout=60)
 
 
 @pytest.mark.extended
@@ -60,10 +60,10 @@ def test_puts_pass_through_a_relay_while_the_link_to_their_leader_is_cut(tmp_pat
         prepare(endpoint, TABLE)
         leader = leaders(status_after_a_put(endpoint, data)).pop()
         with Faults(endpoint, ("", "")).cut_link("router", leader):
-            (link,) = eventually(lambda: status_after_a_put(endpoint, data).broken_links, 60)
+            (link,) = eventually(lambda: status_after_a_put(endpoint, data).broken_links, timeout=60)
         assert (link.source.split()[0], link.target) == ("router-1", leader)
         assert link.relay not in (leader, None)
-        eventually(lambda: not connect(data).status().broken_links, 60)
+        eventually(lambda: not connect(data).status().broken_links, timeout=60)
 
 
 @pytest.mark.soak(minutes=3)
@@ -75,10 +75,13 @@ def test_a_load_a_backup_and_a_restore_beside_a_busy_core_impair_nobody(tmp_path
         batches = _batches(Requests(endpoint, TABLE))
         assert not asyncio.run(load.run(endpoint, lambda: next(batches, None), 4)).errors
         arn = call(endpoint, "CreateBackup", {"TableName": TABLE, "BackupName": "all"})["BackupDetails"]["BackupArn"]
-        eventually(lambda: call(endpoint, "ListBackups", {})["BackupSummaries"][0]["BackupStatus"] == "AVAILABLE", 400)
+        eventually(
+            lambda: call(endpoint, "ListBackups", {})["BackupSummaries"][0]["BackupStatus"] == "AVAILABLE", timeout=400
+        )
         call(endpoint, "RestoreTableFromBackup", {"TargetTableName": "copy", "BackupArn": arn})
         eventually(
-            lambda: call(endpoint, "DescribeTable", {"TableName": "copy"})["Table"]["TableStatus"] == "ACTIVE", 400
+            lambda: call(endpoint, "DescribeTable", {"TableName": "copy"})["Table"]["TableStatus"] == "ACTIVE",
+            timeout=400,
         )
     assert impairments(data) == []
 

@@ -7,8 +7,8 @@ import signal
 from contextlib import asynccontextmanager
 
 from tests.chaos.harness.deployment import CURRENT, Deployment
-from tests.chaos.harness.real_cluster import until
 from tests.support.endpoint import new_table, random_name
+from tests.support.waiting import eventually_async
 from trizone.cluster.clients.survey import take_survey
 from trizone.cluster.net.grpc_transport import GrpcTransport
 from trizone.cluster.process import EXIT_CANNOT_START
@@ -59,7 +59,7 @@ class DamagedCluster(Deployment):
                 return is_ok and positions.count((newest, newest)) == replicas and each
             return None
 
-        return await until(partition, "the replicas are in step")
+        return await eventually_async(partition, "the replicas are in step")
 
     async def on_disk(self):
         """As `in_step`, once the table's stores, which begin in memory, have their files."""
@@ -68,7 +68,7 @@ class DamagedCluster(Deployment):
         async def have_files():
             return all(any((self.data / name).glob(pattern)) for name in NODES)
 
-        await until(have_files, "the stores are on the disk")
+        await eventually_async(have_files, "the stores are on the disk")
         return await self.in_step()
 
     async def new_table(self):

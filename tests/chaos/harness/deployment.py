@@ -16,8 +16,9 @@ from pathlib import Path
 from random import Random
 
 from tests.chaos.harness.http_client import HttpClient
-from tests.chaos.harness.real_cluster import DEADLINE_S, until
+from tests.chaos.harness.real_cluster import DEADLINE_S
 from tests.support.launching import READY, Up
+from tests.support.waiting import eventually_async
 from trizone.cluster.system.sockets import reserve_port
 from trizone.operator_tools.launcher.readiness import http_get
 
@@ -60,7 +61,7 @@ class Deployment:
             return None not in [await self.get(name, "/readyz") for name in names]
 
         self.spawn(version, *names)
-        await until(ready, f"{names} are ready")
+        await eventually_async(ready, f"{names} are ready")
 
     async def stop(self, *names: str) -> None:
         for name in names:
@@ -92,7 +93,7 @@ class Deployment:
         async def reached() -> bool:
             return await self.gauge(metric) == value
 
-        await until(reached, f"{metric} is {value}")
+        await eventually_async(reached, f"{metric} is {value}")
 
     async def healthy(self) -> None:
         """Wait until auto-admin has a leader, all nodes report to it, and no partition lacks a replica."""

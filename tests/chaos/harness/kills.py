@@ -11,7 +11,8 @@ from typing import Any, Literal, TypeAlias
 
 from tests.chaos.harness.gaps import longest_gap, percentile
 from tests.chaos.harness.load import TABLE, Load
-from tests.chaos.harness.real_cluster import PartitionView, RealCluster, until
+from tests.chaos.harness.real_cluster import PartitionView, RealCluster
+from tests.support.waiting import eventually_async
 
 Target: TypeAlias = Literal["storage node", "leader", "frozen leader", "auto-admin", "router", "all"]
 """`leader` is a storage node that leads at least one partition; a `frozen leader` is stopped by SIGSTOP for a while."""
@@ -120,7 +121,7 @@ class Killer:
             new = [write.key for write in self._load.acknowledged[seen:] if write.began > since]
             return all(sum(map(partition.holds, new)) >= CALM_WRITES for partition in partitions)
 
-        await until(enough, "writes to every partition succeed")
+        await eventually_async(enough, "writes to every partition succeed")
 
 
 def summary(load: Load, kills: Iterable[Kill], began: float, ended: float) -> dict[str, Any]:

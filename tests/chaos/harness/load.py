@@ -18,7 +18,7 @@ import boto3
 from botocore.exceptions import BotoCoreError, ClientError
 
 from tests.chaos.harness.http_client import GaveUp
-from tests.chaos.harness.real_cluster import until
+from tests.support.waiting import eventually_async
 from trizone.scenario.checkers.ledger import Ledger
 
 TABLE = "kills"
@@ -165,7 +165,7 @@ async def create_table(client: Client, name: str = TABLE) -> None:
         answer = await client.call("DescribeTable", {"TableName": name})
         return bool(answer["Table"]["TableStatus"] == "ACTIVE")
 
-    await until(active, "the table is active")
+    await eventually_async(active, "the table is active")
 
 
 @asynccontextmanager

@@ -11,36 +11,19 @@ import signal
 import socket
 import subprocess
 import time
-from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Sequence
+from collections.abc import AsyncIterator, Iterable, Sequence
 from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 from tests.support.launching import Up, is_alive, status_of
+from tests.support.waiting import eventually_async
 from trizone.dynamo.keys import partition_hash
 from trizone.toolkit.local.data_directory import DataDirectory
 
-T = TypeVar("T")
-POLL_S = 0.05
 DEADLINE_S = 60.0
 """For whatever a test waits for. Generous: a shared machine may be slow, and a verdict must not depend on that."""
-
-
-async def until(
-    what: Callable[[], Awaitable[T]],
-    wanted: str,
-    seen: object = None,
-    *,
-    deadline_s: float = DEADLINE_S,
-    poll_s: float = POLL_S,
-) -> T:
-    """The first true answer of `what`, asked again and again. Fails the test after `deadline_s`, and shows `seen`."""
-    deadline = time.monotonic() + deadline_s
-    while not (answer := await what()):
-        assert time.monotonic() < deadline, f"after {deadline_s:g} s still not: {wanted}; seen: {seen}"
-        await asyncio.sleep(poll_s)
-    return answer
 
 
 def free_port() -> int:
@@ -132,7 +115,9 @@ class RealCluster:
                     wanted.setdefault(view.id, view.positions[view.leader][0])
             return views if all(_is_whole(view, wanted) for view in views) else []
 
-        return list(await until(caught_up, "every partition has a leader and three replicas that caught up", views))
+        return list(
+            await eventually_async(caught_up, "every partition has a leader and three replicas that caught up", views)
+        )
 
     async def replaced(self, name: str, pid: int) -> int:
         """Wait until the process runs again under another id; that id."""
@@ -141,7 +126,7 @@ class RealCluster:
             now = self.pids().get(name, pid)
             return 0 if now == pid else now
 
-        return await until(another, f"{name} runs again")
+        return await eventually_async(another, f"{name} runs again")
 
     # --- doing bad things ---
 
@@ -165,7 +150,7 @@ class RealCluster:
         async def gone() -> bool:
             return not any(is_alive(pid) for pid in pids)
 
-        await until(gone, "all processes are gone")
+        await eventually_async(gone, "all processes are gone")
 
     def freeze(self, pids: Iterable[int]) -> None:
         """SIGSTOP these processes."""

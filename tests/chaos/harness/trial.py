@@ -15,12 +15,13 @@ from random import Random
 from tests.chaos.harness.gaps import percentile
 from tests.chaos.harness.http_client import HttpClient
 from tests.chaos.harness.load import TABLE, Load, create_table, under_load, values_found
-from tests.chaos.harness.real_cluster import PartitionView, RealCluster, until
+from tests.chaos.harness.real_cluster import PartitionView, RealCluster
 from tests.chaos.harness.replicas import differing_replicas
 from tests.chaos.harness.report import Report
 from tests.chaos.harness.timeline import LeaderWatch, Marked, watched_leaders, write_timeline
 from tests.chaos.harness.workloads import WorkloadClient, violations, working
 from tests.simulation.workloads.items import ItemWorkload, table_definition
+from tests.support.waiting import eventually_async
 from trizone.scenario.checkers.history import ItemHistory
 
 WRITERS = 6
@@ -127,7 +128,7 @@ class Trial:
             new = [write.key for write in self.load.acknowledged[seen:] if write.began > since]
             return all(sum(map(partition.holds, new)) >= CALM_WRITES for partition in partitions)
 
-        await until(enough, "writes to every partition succeed")
+        await eventually_async(enough, "writes to every partition succeed")
 
     def write(self, report: Report, name: str) -> None:
         """What was measured: a file of numbers, and a picture."""

@@ -22,7 +22,6 @@ import pytest
 
 from tests.chaos.harness.http_client import GaveUp
 from tests.chaos.harness.load import FILLING, TABLE, Boto3Client, Load, create_table, under_load, values_found
-from tests.chaos.harness.real_cluster import until
 from tests.chaos.harness.report import Report
 from tests.chaos.harness.zones import HUB_ADDRESS, DistantZones
 from tests.chaos.hosts.servers import (
@@ -44,6 +43,7 @@ from tests.support.doc_commands import lines, page
 from tests.support.launching import version_at
 from tests.support.seaweed import KEY, SECRET, Seaweed
 from tests.support.sources import ROOT
+from tests.support.waiting import eventually_async
 from trizone.cluster.features import SUPPORTED_LEVEL
 from trizone.scenario.checkers.ledger import Ledger
 
@@ -151,14 +151,14 @@ async def upgrade(servers: Servers, version: Path) -> None:
     await asyncio.to_thread(servers.install, version, *ADMINS, *NODES)
     await servers.shell(block(page("docs/running/encryption.md"), "sh", "key create --file"), folder=servers.secrets)
     encrypt(servers, *ADMINS, *NODES)
-    leader = await until(partial(leading_admin, servers), "auto-admin has a leader")
+    leader = await eventually_async(partial(leading_admin, servers), "auto-admin has a leader")
     admins = sorted(servers.names("autoadmin"), key=lambda name: name == leader)
     for name in (*admins, *servers.names("storagenode"), *servers.names("router")):
         await servers.stop(name)
         await servers.start(INSTALLED, name)
         await synced(servers, name)
     await servers.reaches("feature_level", SUPPORTED_LEVEL)
-    await shows(servers, "trizone tables", rf"{TABLE} .* on$", deadline_s=ENCRYPTING_S_MAX, poll_s=2.0)
+    await shows(servers, "trizone tables", rf"{TABLE} .* on$", timeout=ENCRYPTING_S_MAX, step=2.0)
     assert not holds_plain_items(servers, *NODES)
 
 
@@ -202,14 +202,14 @@ async def replace_disk(servers: Servers) -> None:
     async def forgotten() -> bool:
         return str(former) not in await servers.operate("trizone node list")
 
-    await until(forgotten, "the old node's record is gone")
+    await eventually_async(forgotten, "the old node's record is gone")
     await servers.healthy()
 
 
 @asynccontextmanager
 async def zone_down(servers: Servers) -> AsyncIterator[None]:
     """The zone of auto-admin's leader goes silent, as in a power cut: nobody is told that its connections are gone."""
-    zone = ZONE[host_of(await until(partial(leading_admin, servers), "auto-admin has a leader"))]
+    zone = ZONE[host_of(await eventually_async(partial(leading_admin, servers), "auto-admin has a leader"))]
     names = [name for name in servers.settings if ZONE[host_of(name)] == zone]
     hosts = set(map(host_of, names))
     for host in hosts:
@@ -251,12 +251,12 @@ async def shows(servers: Servers, command: str, line: str, host: str = ADMINS[0]
     async def shown() -> bool:
         return bool(re.search(f"(?m)^{line}", await servers.operate(command, host)))
 
-    await until(shown, f"{command} shows {line}", **waiting)
+    await eventually_async(shown, f"{command} shows {line}", **waiting)
 
 
 async def synced(servers: Servers, *names: str) -> None:
     for name in names:
-        await until(partial(servers.get, name, "/readyz?synced"), f"{name} is in sync")
+        await eventually_async(partial(servers.get, name, "/readyz?synced"), f"{name} is in sync")
 
 
 async def leading_admin(servers: Servers) -> str | None:
@@ -304,7 +304,7 @@ async def progress(client: Boto3Client, load: Load) -> None:
         assert load.failed == []
         return len(load.acknowledged) >= wanted
 
-    await until(written, "writes go on")
+    await eventually_async(written, "writes go on")
     assert await faults(client, load, time.monotonic(), float("inf")) == []
 
 

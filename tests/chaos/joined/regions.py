@@ -7,7 +7,7 @@ from random import Random
 
 from examples.stream_aggregate import connect
 from tests.chaos.harness.http_client import HttpClient
-from tests.chaos.harness.real_cluster import DEADLINE_S, RealCluster, until
+from tests.chaos.harness.real_cluster import DEADLINE_S, RealCluster
 from tests.chaos.harness.workloads import WorkloadClient
 from tests.simulation.checkers.restores import recovery_request, table_request
 from tests.simulation.workloads.bank import ACCOUNTS, RECEIPTS
@@ -15,6 +15,7 @@ from tests.simulation.workloads.client import Reply
 from tests.simulation.workloads.items import TABLE as EVENTUAL
 from tests.simulation.workloads.items import table_definition
 from tests.support.launching import READY, Up, finished
+from tests.support.waiting import eventually_async
 
 REGIONS = HOME, SPARED, _ = ("us-east-1", "us-east-2", "us-west-2")
 """`HOME` alone writes most items of the eventual table. `SPARED` is frozen but never killed, so that leaks add up."""
@@ -34,7 +35,7 @@ SETTINGS = {
 """Small, so that a light load causes splits, snapshots and throttling."""
 BACKOFF_S = 1.0
 """After a request without an answer. Each such write slows the search for a linear order."""
-_until = partial(until, deadline_s=3 * DEADLINE_S, poll_s=0.3)
+_PATIENCE = {"timeout": 3 * DEADLINE_S, "step": 0.3}
 """Faults go on during a wait. Each death of a router costs a restore a restart, and 10 s for the takeover."""
 
 
@@ -88,7 +89,9 @@ class Region(RealCluster):
     async def call(self, operation, body, *, allowed=(), if_repeated=()):
         """Ask until there is an answer. The errors `if_repeated` pass only after an attempt without one."""
         first = await self._operator.call(operation, body)
-        reply = first or await _until(partial(self._operator.call, operation, body), f"{self.name} answers {operation}")
+        reply = first or await eventually_async(
+            partial(self._operator.call, operation, body), f"{self.name} answers {operation}", **_PATIENCE
+        )
         passing = ("", *allowed, *(if_repeated if first is None or first.doubtful else ()))
         assert reply.error in passing, f"{self.name}: {operation} {body}: {reply}"
         return reply.body
@@ -117,7 +120,7 @@ class Region(RealCluster):
                 and sum(each["IndexStatus"] == "ACTIVE" for each in seen.get("GlobalSecondaryIndexes", ())) >= indexes
             )
 
-        await _until(is_active, f"{table} is active in {self.name}", seen)
+        await eventually_async(is_active, f"{table} is active in {self.name}", seen, **_PATIENCE)
         return seen
 
     async def restorable(self, moment):
@@ -128,7 +131,7 @@ class Region(RealCluster):
             window = answer["ContinuousBackupsDescription"]["PointInTimeRecoveryDescription"]
             return window.get("LatestRestorableDateTime", 0) > moment
 
-        await _until(has_reached, f"the archive of {self.name} reaches {moment}")
+        await eventually_async(has_reached, f"the archive of {self.name} reaches {moment}", **_PATIENCE)
 
 
 def function_of(region, table):

@@ -7,7 +7,7 @@ from functools import partial
 from itertools import cycle, product
 from random import Random
 
-from tests.chaos.harness.real_cluster import DEADLINE_S, until
+from tests.chaos.harness.real_cluster import DEADLINE_S
 from tests.chaos.joined import comparisons, memory, workloads
 from tests.chaos.joined.evidence import Restore
 from tests.chaos.joined.faults import FAULTS, Faults
@@ -29,6 +29,7 @@ from tests.simulation.workloads.streams import StreamReader
 from tests.simulation.workloads.strong import StrongWorkload
 from tests.support.invoke_server import InvokeServer
 from tests.support.launching import status_of
+from tests.support.waiting import eventually_async
 
 FAULT_REST_S, CHORE_REST_S = 12.0, 60.0
 """The mean rests between faults, and between restores or bursts. Short runs rest less."""
@@ -135,7 +136,7 @@ class Run:
             await region.active(EVENTUAL, replicas=len(REGIONS) - 1, indexes=2)
             await region.whole()
             auditor = BankWorkload(region.client("auditor"), evidence.banks[region.name], self._dice())
-            await until(auditor.look, f"no transaction holds an account in {region.name}")
+            await eventually_async(auditor.look, f"no transaction holds an account in {region.name}")
         deadline = time.monotonic() + DEADLINE_S
         while True:
             await asyncio.gather(*map(self._read, self._regions))

@@ -10,7 +10,7 @@ import pytest
 
 from tests.clients.environments import INSTALL_SECONDS_MAX, NotHereError
 from tests.clients.servers import ministack
-from tests.support.launching import eventually
+from tests.support.waiting import eventually
 from trizone import Cluster
 from trizone.toolkit.client.mappings import MappingClient
 from trizone.toolkit.client.router_client import RouterClient
@@ -89,7 +89,7 @@ def test_a_function_gets_what_waited_for_it_and_its_errors_count(url, tmp_path, 
             client.put_item(TableName="orders", Item={"pk": {"S": each}})
         eventually(lambda: "ResourceNotFoundException" in mappings.status(uuid)["LastError"])
         deploy(url, name, runtime, file, source, tmp_path / "seen")
-        eventually(lambda: mappings.status(uuid)["LagSeconds"] == 0, 60)
+        eventually(lambda: mappings.status(uuid)["LagSeconds"] == 0, timeout=60)
         assert sorted((tmp_path / "seen").read_text().split()) == ["first", "last"]
         errors = [each["error"] for each in mappings.failures(uuid)]
         assert sorted(("timed out" in each, "poison" in each) for each in errors) == [(False, True), (True, False)]

@@ -11,7 +11,7 @@ import pytest
 
 from tests.clients.environments import INSTALL_SECONDS_MAX, NotHereError
 from tests.clients.servers import kinesalite, ministack
-from tests.support.launching import eventually
+from tests.support.waiting import eventually
 from trizone import Cluster
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(INSTALL_SECONDS_MAX + 120)]
@@ -56,7 +56,7 @@ def test_every_change_arrives(url):
         client.enable_kinesis_streaming_destination(**destination)
         assert state() == ("ENABLE_FAILED", "User does not have a permission to use kinesis stream")
         kinesis.create_stream(StreamName="changes", ShardCount=2)
-        eventually(lambda: kinesis.describe_stream(StreamName="changes")["StreamDescription"]["Shards"], 30)
+        eventually(lambda: kinesis.describe_stream(StreamName="changes")["StreamDescription"]["Shards"], timeout=30)
         client.enable_kinesis_streaming_destination(**destination)
         assert state() == ("ACTIVE", None)
         for version in range(30):

@@ -17,7 +17,8 @@ from tests.support.encrypted_tables import (
     rejection,
     under,
 )
-from tests.support.launching import Up, eventually, finished, running, version_at
+from tests.support.launching import Up, finished, running, version_at
+from tests.support.waiting import eventually
 from trizone import Cluster
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(INSTALL_SECONDS_MAX + 120)]
@@ -86,7 +87,7 @@ def test_a_released_table_with_a_made_up_key_stays_readable_when_the_endpoint_is
         up.stop()
     with running(*options, "--set", "log_keep_seconds=0.1", "--set", f"kms_endpoint={kms.meta.endpoint_url}") as up:
         client = boto3.client("dynamodb", endpoint_url=up.endpoint(), **DUMMY)
-        eventually(lambda: '"encryption": "on"' in finished("tables", "--json", *place).stdout, 60)
+        eventually(lambda: '"encryption": "on"' in finished("tables", "--json", *place).stdout, timeout=60)
         await_items(client, "orders")
         assert described(client, "orders")["SSEDescription"] == before
         new = client.create_backup(TableName="orders", BackupName="new")["BackupDetails"]["BackupArn"]

@@ -9,7 +9,7 @@ from botocore.config import Config
 from botocore.exceptions import ClientError
 
 from tests.integration.threaded_services import ThreadedServices
-from tests.support.launching import eventually
+from tests.support.waiting import eventually
 from trizone.autoadmin.calls.audited import AUDITED
 from trizone.cluster.clients.commands import Throttling
 from trizone.cluster.monitoring.log_lines import AUDIT_LOGGER

@@ -20,8 +20,9 @@ import pytest
 from botocore.config import Config
 from botocore.exceptions import ClientError
 
-from tests.support.launching import Up, called, eventually, finished, pids_of, running
+from tests.support.launching import Up, called, finished, pids_of, running
 from tests.support.signing import signed
+from tests.support.waiting import eventually
 from trizone.faults import Faults
 
 pytestmark = pytest.mark.extended

@@ -5,8 +5,9 @@ import uuid
 import pytest
 from botocore.exceptions import ClientError
 
-from tests.integration.regions.linked import Regions, until
+from tests.integration.regions.linked import Regions
 from tests.support.operations import asks_of
+from tests.support.waiting import eventually
 from trizone import Cluster
 from trizone.router.admin.policy_lint import policy_warnings
 
@@ -76,9 +77,9 @@ def refused(text, call, **request):
 
 def replicate(east, table, **members):
     east.update_table(TableName=table, ReplicaUpdates=[{"Create": {"RegionName": WEST, **members}}])
-    until(
-        "it is active",
+    eventually(
         lambda: east.describe_table(TableName=table)["Table"]["Replicas"][0]["ReplicaStatus"] == "ACTIVE",
+        "it is active",
     )
 
 
@@ -109,7 +110,7 @@ def test_bounds_change_an_index_and_its_targets_outlive_it(east, scaling, table)
     for direction in ("Read", "Write"):
         scaling.register_scalable_target(**target(table, direction, "idx"), MinCapacity=8, MaxCapacity=9)
     named = target(table, "Write", "idx")
-    (activity,) = until("it scales", lambda: scaling.describe_scaling_activities(**named)["ScalingActivities"])
+    (activity,) = eventually(lambda: scaling.describe_scaling_activities(**named)["ScalingActivities"], "it scales")
     assert activity["Description"] == "Setting write capacity units to 8."
     (index,) = east.describe_table(TableName=table)["Table"]["GlobalSecondaryIndexes"]
     assert (index["ProvisionedThroughput"]["WriteCapacityUnits"], units(east, table)) == (8, (5, 5))
@@ -135,7 +136,7 @@ def test_a_target_outlives_its_table_and_applies_to_the_next_one(east, scaling, 
     refused(f"DynamoDB table does not exist: table/{table}", scaling.register_scalable_target, **named, **BOUNDS)
     create(east, table)
     scaling.register_scalable_target(**named, MaxCapacity=10)
-    until("the old minimum applies", lambda: units(east, table) == (5, 8))
+    eventually(lambda: units(east, table) == (5, 8), "the old minimum applies")
     assert scaling.list_tags_for_resource(ResourceARN=arn)["Tags"] == {"a": "1", "b": "2"}
     east.delete_table(TableName=table)
     create(east, table)
@@ -173,7 +174,7 @@ def test_a_scheduled_action_is_stored_run_and_deleted(east, scaling, table):
     assert listed()[0].items() >= (named | nightly | bounds).items()
     assert listed()[0]["EndTime"].timestamp() == 5
     put(**named, Schedule="rate(1 day)")
-    until("the action has run", lambda: units(east, table) == (5, 20))
+    eventually(lambda: units(east, table) == (5, 20), "the action has run")
     assert (listed()[0]["Timezone"], "EndTime" in listed()[0]) == ("Asia/Tokyo", False)
     activities = scaling.describe_scaling_activities(**target(table))["ScalingActivities"]
     causes = ["minimum capacity was set to 20", "scheduled action name nightly was triggered"]
@@ -237,11 +238,11 @@ def test_regions_share_write_targets_and_keep_their_own_read_units(regions, east
     west, change = regions.client(WEST), east.update_table_replica_auto_scaling
     replicate(east, table)
     change(**reads(WEST, update(20)), ProvisionedWriteCapacityAutoScalingUpdate=update(7))
-    until("both scale", lambda: (units(east, table), units(west, table)) == ((5, 7), (20, 7)))
+    eventually(lambda: (units(east, table), units(west, table)) == ((5, 7), (20, 7)), "both scale")
     assert settings()[EAST] == {"AutoScalingDisabled": True, "ScalingPolicies": []}
     assert settings()[WEST]["ScalingPolicies"][0]["PolicyName"] == f"DynamoDBReadCapacityUtilization:table/{table}"
     west.update_table_replica_auto_scaling(**reads(WEST, {"AutoScalingDisabled": True}))
-    until("the change arrives", lambda: settings()[WEST] == settings()[EAST])
+    eventually(lambda: settings()[WEST] == settings()[EAST], "the change arrives")
     assert units(east, table) == (5, 7)
     refused("ResourceNotFound", change, **reads("sa-east-1", update(1)))
     refused("'MaximumUnits', 'ScalingPolicyUpdate' are required", change, **reads(WEST, {"MinimumUnits": 1}))
@@ -261,11 +262,11 @@ def test_a_replica_keeps_its_read_override(regions, east, table):
     west = regions.client(WEST)
     replicate(east, table, ProvisionedThroughputOverride={"ReadCapacityUnits": 7})
     east.update_table(TableName=table, ProvisionedThroughput={"ReadCapacityUnits": 6, "WriteCapacityUnits": 6})
-    until("only the writes follow", lambda: units(west, table) == (7, 6))
+    eventually(lambda: units(west, table) == (7, 6), "only the writes follow")
     update = {"RegionName": WEST, "ProvisionedThroughputOverride": {"ReadCapacityUnits": 9}}
     shown = east.update_table(TableName=table, ReplicaUpdates=[{"Update": update}])["TableDescription"]
     assert shown["Replicas"][0]["WarmThroughput"]["ReadUnitsPerSecond"] == 9
-    until("the override arrives", lambda: units(west, table) == (9, 6))
+    eventually(lambda: units(west, table) == (9, 6), "the override arrives")
 
 
 def test_a_signature_holds_only_for_its_own_service():

@@ -4,7 +4,7 @@ import pytest
 
 from tests.integration.api.streams import all_records, arn_of, create, failure, follow, iterators, key, shards_of
 from tests.integration.backups.calls import active
-from tests.support.launching import eventually
+from tests.support.waiting import eventually
 from trizone import Cluster
 
 pytestmark = pytest.mark.extended

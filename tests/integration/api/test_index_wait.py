@@ -6,6 +6,7 @@ import uuid
 import pytest
 
 from tests.integration.threaded_services import ThreadedServices
+from tests.support.waiting import eventually_async
 from trizone.storagenode.feeds.propagation import IndexSender
 
 INDEX = "by-group"
@@ -150,8 +151,8 @@ def test_an_index_is_read_without_any_leader():
     with ThreadedServices(router_settings={"index_wait_seconds": 0.2}) as cluster:
         table, (left, *others) = create(cluster.client), cluster.services.nodes
         cluster.client.put_item(TableName=table, Item=item("a", "g"))
-        cluster.until(lambda: sum(hosted.partition.applied.items for hosted in left.hosted_all()) == 2)
-        cluster.until(lambda: all(hosted.partition.applied_schema for hosted in left.hosted_all()))
+        cluster.run(eventually_async(lambda: sum(hosted.partition.applied.items for hosted in left.hosted_all()) == 2))
+        cluster.run(eventually_async(lambda: all(hosted.partition.applied_schema for hosted in left.hosted_all())))
         assert query(cluster.client, table, "g") == {"a"}
         for node in others:
             cluster.run(cluster.services.kill(node.settings.name))

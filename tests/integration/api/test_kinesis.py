@@ -10,7 +10,7 @@ import pytest
 from botocore.exceptions import ClientError
 
 from tests.support.fakes.kinesis import FakeKinesis
-from tests.support.launching import eventually
+from tests.support.waiting import eventually
 from trizone import Cluster
 from trizone.api.arns import Arns
 from trizone.router.admin.policy_lint import policy_warnings
@@ -132,7 +132,7 @@ def test_records_have_both_images_and_binary_values_in_base64_twice(table):
     table.put("expired", end={"N": str(int(time.time()) - 1)})
     specification = {"Enabled": True, "AttributeName": "end"}
     table.client.update_time_to_live(TableName=table.name, TimeToLiveSpecification=specification)
-    eventually(lambda: "REMOVE" in [each["eventName"] for each in table.records], 30)
+    eventually(lambda: "REMOVE" in [each["eventName"] for each in table.records], timeout=30)
 
     (modified,) = (each for each in table.records if each["eventName"] == "MODIFY")
     assert UUID(modified.pop("eventID"))
@@ -167,11 +167,11 @@ def test_a_record_that_is_too_large_or_invalid_is_given_up_alone(table, monkeypa
         table.put(id_, data={"B": bytes(390_000 if id_.startswith("filler") else 1)})
     table.put("filler-0", data={"B": b"\x01" * 390_000})
     table.put("last")
-    eventually(lambda: "ResourceNotFound" in table.listed()[0].get("DestinationStatusDescription", ""), 30)
+    eventually(lambda: "ResourceNotFound" in table.listed()[0].get("DestinationStatusDescription", ""), timeout=30)
     KINESIS.statuses[table.name] = "ACTIVE"
-    eventually(lambda: len(table.records) == 11, 30)
+    eventually(lambda: len(table.records) == 11, timeout=30)
     assert sorted(table.ids()) == [*(f"filler-{number}" for number in range(9)), "first", "last"]
-    eventually(lambda: "Changes were lost" in table.listed()[0].get("DestinationStatusDescription", ""), 30)
+    eventually(lambda: "Changes were lost" in table.listed()[0].get("DestinationStatusDescription", ""), timeout=30)
     table.call("disable")
     assert len(table.records) == 11
     assert "DestinationStatusDescription" not in table.listed()[0]

@@ -7,8 +7,8 @@ import pytest
 from tests.integration.backups.calls import active, back_up, contents, put, refusal
 from tests.integration.stacks.driver import StackDriver
 from tests.simulation.checkers.restores import recovery_request, table_request
-from tests.support.launching import eventually
 from tests.support.samples.stacks import template
+from tests.support.waiting import eventually
 from trizone import Cluster
 
 KEY = {"id": {"S": "k"}}

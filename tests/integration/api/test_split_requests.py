@@ -8,7 +8,8 @@ import boto3
 import pytest
 
 from tests.support.endpoint import new_table
-from tests.support.launching import eventually, running
+from tests.support.launching import running
+from tests.support.waiting import eventually
 from trizone import Cluster
 from trizone.__main__ import main
 

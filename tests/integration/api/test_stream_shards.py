@@ -9,6 +9,7 @@ import pytest
 
 from tests.integration.api.streams import all_records, arn_of, create, failure, follow, iterators, key, shards_of
 from tests.integration.threaded_services import WAIT_S, ThreadedServices, client_of
+from tests.support.waiting import eventually_async
 from trizone.cluster.catalog.topology import Topology
 from trizone.storagenode.feeds.feed import Consumer
 from trizone.storagenode.feeds.reader_loop import ReaderLoop
@@ -168,6 +169,8 @@ def test_shards_expire_after_their_records_and_with_their_stream(cluster):
     assert survivors() == closed
     shards_when(cluster, arn, lambda found: "Parent" not in str(found), lambda node: cluster.run(age(node, 0)))
     replicas = [hosted for node in cluster.services.nodes for hosted in node.hosted_all()]
-    cluster.until(
-        lambda: not [row for each in replicas for row, _ in each.store.rows(b"\0", b"\xff") if b"shard " in row]
+    cluster.run(
+        eventually_async(
+            lambda: not [row for each in replicas for row, _ in each.store.rows(b"\0", b"\xff") if b"shard " in row]
+        )
     )

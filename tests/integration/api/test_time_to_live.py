@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 from botocore.exceptions import ClientError
 
-from tests.support.launching import eventually
+from tests.support.waiting import eventually
 from trizone import Cluster
 
 FIVE_YEARS_AND_A_DAY = (5 * 365 + 2) * 86_400

@@ -40,12 +40,12 @@ async def test_a_job_survives_the_death_of_auto_admin(world, disk_lost):
     for job_id, job in (("kept", JOB), ("gone", JOB), ("gone", None)):
         await world.records.change(JOBS, job_id, lambda _, job=job: job)
     for node in world.nodes:
-        await node.view.until(lambda topology: topology.at >= world.records.visible_at)
+        await node.view.shows(lambda topology: topology.at >= world.records.visible_at)
     await world.kill()
     if disk_lost:
         world.store = MemoryState()
     await world.restart()
-    await world.nodes[0].view.until(lambda topology: topology.epoch == 1 + disk_lost)
+    await world.nodes[0].view.shows(lambda topology: topology.epoch == 1 + disk_lost)
     assert JOBS.all(world.admin.topology.records) == {"kept": JOB}
 
 

@@ -6,8 +6,9 @@ from collections.abc import AsyncIterator
 
 import pytest
 
-from tests.support.fakes.autoadmin_world import ADDRESS, FakeNode, World, described, until
+from tests.support.fakes.autoadmin_world import ADDRESS, FakeNode, World, described
 from tests.support.samples.autoadmin import CLUSTER, sample_table
+from tests.support.waiting import eventually_async
 from trizone.cluster.catalog.topology import NodePlace
 from trizone.cluster.wire import admin_pb2
 
@@ -54,7 +55,7 @@ async def test_an_impossible_node_command_gets_an_error(world: World) -> None:
     assert note == "Zone b has no other node: until it has one, 6 partitions will have two replicas in one zone."
     await _ask(world, "b1", admin_pb2.NodeRequest.UNDRAIN)
     await world.nodes[3].close()
-    await until(lambda: world.admin.live_nodes == 3)
+    await eventually_async(lambda: world.admin.live_nodes == 3)
     refused = await _ask(world, "b1", admin_pb2.NodeRequest.DRAIN)
     assert refused.error_message.startswith("Node b1 cannot be drained: no other live node may take")
     assert not world.admin.topology.nodes[2].draining
@@ -70,9 +71,9 @@ async def test_a_removed_node_hears_of_it_and_is_not_heard(world: World) -> None
     removed = await _ask(world, "a9", admin_pb2.NodeRequest.REMOVE)
     assert (removed.error_message, list(removed.nodes)) == ("", [])
     for node in (spare, other):
-        await node.view.until(lambda topology: 9 in topology.former_nodes and 9 not in topology.nodes)
+        await node.view.shows(lambda topology: 9 in topology.former_nodes and 9 not in topology.nodes)
     await spare.close()
     await spare.connect()
-    await spare.view.until(lambda topology: topology.at == world.admin.topology.at)
+    await spare.view.shows(lambda topology: topology.at == world.admin.topology.at)
     assert world.admin.live_nodes == 3
     assert set(world.admin.topology.nodes) == {1, 2, 3}

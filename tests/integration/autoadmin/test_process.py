@@ -13,6 +13,7 @@ from pathlib import Path
 import pytest
 
 from tests.support.samples.autoadmin import CLUSTER, nodes
+from tests.support.waiting import eventually_async
 from trizone.cluster.catalog.convert import node_to_wire
 from trizone.cluster.features import SUPPORTED_LEVEL
 from trizone.cluster.net.grpc_transport import GrpcTransport
@@ -50,9 +51,11 @@ class Process:
 
     async def ready(self) -> None:
         """Return once GET /readyz is answered with 200."""
-        async with asyncio.timeout(READY_SECONDS):
-            while not (await self.get("/readyz")).startswith(b"HTTP/1.1 200 "):  # noqa: ASYNC110
-                await asyncio.sleep(0.02)  # there is nothing to wait on before the process listens
+
+        async def is_ready() -> bool:
+            return (await self.get("/readyz")).startswith(b"HTTP/1.1 200 ")
+
+        await eventually_async(is_ready, timeout=READY_SECONDS)
 
     async def get(self, path: str) -> bytes:
         host, _, port = self.settings.metrics_listen.rpartition(":")

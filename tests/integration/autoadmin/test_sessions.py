@@ -9,8 +9,9 @@ from dataclasses import replace
 
 import pytest
 
-from tests.support.fakes.autoadmin_world import ADDRESS, FakeNode, Watched, World, described, until
+from tests.support.fakes.autoadmin_world import ADDRESS, FakeNode, Watched, World, described
 from tests.support.samples.autoadmin import CLUSTER, nodes, sample_table
+from tests.support.waiting import eventually_async
 from trizone.autoadmin.adoption import WAIT_SECONDS
 from trizone.autoadmin.consensus.state import MemoryState
 from trizone.cluster.catalog.topology import Topology
@@ -29,7 +30,7 @@ async def test_a_session_begins_with_the_whole_and_goes_on_with_differences(worl
     node = world.nodes[0]
     assert node.view.updates[0].from_version == 0
     described(await world.call("CreateTable", "orders", sample_table()))
-    await node.view.until(lambda topology: topology.version >= world.admin.topology.version)
+    await node.view.shows(lambda topology: topology.version >= world.admin.topology.version)
     later = node.view.updates[1:]
     assert later
     assert all(update.from_version > 0 for update in later)
@@ -39,10 +40,10 @@ async def test_a_session_begins_with_the_whole_and_goes_on_with_differences(worl
 async def test_a_node_that_lost_its_place_gets_the_whole_again(world: World) -> None:
     node = world.nodes[0]
     described(await world.call("CreateTable", "orders", sample_table()))
-    await node.view.until(lambda topology: topology.at == world.admin.topology.at)
+    await node.view.shows(lambda topology: topology.at == world.admin.topology.at)
     node.view.topology = Topology()
     await node.report()
-    await node.view.until(lambda topology: topology.full() == world.admin.topology.full())
+    await node.view.shows(lambda topology: topology.full() == world.admin.topology.full())
     assert node.view.updates[-1].from_version == 0
 
 
@@ -52,7 +53,7 @@ async def test_a_node_that_comes_back_with_another_address_is_the_same_node(worl
     node.place = replace(node.place, address="127.0.0.1:99", metrics="127.0.0.1:98")
     await node.connect()
     for other in world.nodes:
-        await other.view.until(lambda topology: topology.nodes[node.place.id].address == "127.0.0.1:99")
+        await other.view.shows(lambda topology: topology.nodes[node.place.id].address == "127.0.0.1:99")
     assert len(world.admin.topology.nodes) == 3
 
 
@@ -61,10 +62,10 @@ async def test_the_newest_session_of_a_node_counts(world: World) -> None:
     second = FakeNode(world.network, first.place)
     await second.connect()
     await first.ended.wait()
-    await second.view.until(lambda topology: topology.version >= world.admin.topology.version)
+    await second.view.shows(lambda topology: topology.version >= world.admin.topology.version)
     assert world.admin.live_nodes == 3
     await second.close()
-    await until(lambda: world.admin.live_nodes == 2)
+    await eventually_async(lambda: world.admin.live_nodes == 2)
 
 
 async def test_a_node_of_another_cluster_is_refused_and_the_log_says_so_once(
@@ -93,17 +94,17 @@ async def test_a_watch_follows_and_starts_again_when_asked(world: World) -> None
     stream, watched = await world.watch()
     reading = asyncio.create_task(_read(stream, watched))
     described(await world.call("CreateTable", "orders", sample_table()))
-    await watched.until(lambda topology: topology.full() == world.admin.topology.full())
+    await watched.shows(lambda topology: topology.full() == world.admin.topology.full())
     seen = len(watched.updates)
     assert [router.name for router in (await world.status()).routers] == ["router-1"]
 
     await stream.send(admin_pb2.WatchRequest(cluster_id=CLUSTER).SerializeToString())
-    await until(lambda: len(watched.updates) > seen)
+    await eventually_async(lambda: len(watched.updates) > seen)
     assert watched.updates[-1].from_version == 0
     assert watched.updates[-1].version == world.admin.topology.version
     stream.close()
     await reading
-    await until(lambda: not world.admin.routers)
+    await eventually_async(lambda: not world.admin.routers)
 
 
 async def test_a_watcher_that_is_up_to_date_hears_so(world: World) -> None:
@@ -151,12 +152,12 @@ async def _lose_disk(world: World) -> None:
 async def test_a_lost_disk_is_made_good_from_the_nodes_copies(world: World) -> None:
     made = described(await world.call("CreateTable", "orders", sample_table()))
     for node in world.nodes:
-        await node.view.until(lambda topology: topology.at == world.admin.topology.at)
+        await node.view.shows(lambda topology: topology.at == world.admin.topology.at)
     before = world.admin.topology
     await _lose_disk(world)
     await world.restart()
     for node in world.nodes:
-        await node.view.until(_led_by)
+        await node.view.shows(_led_by)
     assert world.admin.topology.tables == before.tables
     assert world.admin.topology.partitions == before.partitions
     assert world.admin.topology.table_named("orders") == made
@@ -166,7 +167,7 @@ async def test_a_lost_disk_is_made_good_from_the_nodes_copies(world: World) -> N
 async def test_a_router_never_hears_the_empty_catalog_of_a_lost_disk(world: World) -> None:
     described(await world.call("CreateTable", "orders", sample_table()))
     for node in world.nodes:
-        await node.view.until(lambda topology: topology.at == world.admin.topology.at)
+        await node.view.shows(lambda topology: topology.at == world.admin.topology.at)
     await _lose_disk(world)
     others, world.nodes = world.nodes, []
     await world.restart()
@@ -186,12 +187,12 @@ async def test_no_table_is_changed_and_a_missing_node_is_awaited_before_a_copy_i
 ) -> None:
     described(await world.call("CreateTable", "orders", sample_table()))
     for node in world.nodes:
-        await node.view.until(lambda topology: topology.at == world.admin.topology.at)
+        await node.view.shows(lambda topology: topology.at == world.admin.topology.at)
     await _lose_disk(world)
     missing, *others = world.nodes
     world.nodes = others
     await world.restart()
-    await until(lambda: world.admin.live_nodes == 2)
+    await eventually_async(lambda: world.admin.live_nodes == 2)
     refused = await world.call("CreateTable", "more", sample_table("more"))
     assert refused.error_type == "InternalServerError"
     assert "lost its catalog" in refused.error_message
@@ -200,10 +201,10 @@ async def test_no_table_is_changed_and_a_missing_node_is_awaited_before_a_copy_i
     world.pass_time(WAIT_SECONDS + 0.1)
     await (others[0].report() if news else others[0].live_on())
     for node in others:
-        await node.view.until(_led_by)
+        await node.view.shows(_led_by)
     await missing.ended.wait()
     await missing.connect()
-    await missing.view.until(_led_by)
+    await missing.view.shows(_led_by)
     assert described(await world.call("CreateTable", "more", sample_table("more"))).status == "ACTIVE"
 
 

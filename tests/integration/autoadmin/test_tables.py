@@ -9,8 +9,9 @@ from collections.abc import AsyncIterator
 import msgspec
 import pytest
 
-from tests.support.fakes.autoadmin_world import World, described, until
+from tests.support.fakes.autoadmin_world import World, described
 from tests.support.samples.autoadmin import sample_table
+from tests.support.waiting import eventually_async
 from trizone.autoadmin.catalog import size_limit
 from trizone.autoadmin.consensus.state import MemoryState
 from trizone.autoadmin.plans.view import SILENT_SECONDS
@@ -48,7 +49,7 @@ async def test_a_created_table_is_led_everywhere_when_it_is_answered(world: Worl
     partitions = world.admin.topology.partitions_of(table.id)
     assert len(partitions) == 3
     for node in world.nodes:
-        await node.view.until(lambda topology: topology.version >= reply.version)
+        await node.view.shows(lambda topology: topology.version >= reply.version)
         assert node.view.topology.table(table.id) == table
         assert len([each for each in _beside_the_ledger(node.view.topology) if each.replica_on(node.place.id)]) == 3
 
@@ -58,7 +59,7 @@ async def test_a_creation_waits_for_the_last_leader(world: World) -> None:
     late.leads = False
     creation = asyncio.create_task(world.call("CreateTable", "orders", sample_table()))
     for node in world.nodes:
-        await node.view.until(_creating)
+        await node.view.shows(_creating)
     await late.report()
     assert (await world.status()).catalog.tables[0].name == "orders"
     assert not creation.done()
@@ -96,7 +97,7 @@ async def test_an_unfinished_creation_goes_on_after_a_restart(world: World) -> N
         node.leads = False
     creation = asyncio.create_task(world.call("CreateTable", "orders", sample_table()))
     for node in world.nodes:
-        await node.view.until(_creating)
+        await node.view.shows(_creating)
     await world.kill()
     with pytest.raises(Exception, match="failed"):
         await creation
@@ -104,7 +105,7 @@ async def test_an_unfinished_creation_goes_on_after_a_restart(world: World) -> N
         node.leads = True
     await world.restart()
     for node in world.nodes:
-        await node.view.until(lambda topology: not _creating(topology))
+        await node.view.shows(lambda topology: not _creating(topology))
     table = world.admin.topology.table_named("orders")
     assert table is not None
     assert table.status == "ACTIVE"
@@ -114,7 +115,7 @@ async def test_two_missing_zones_are_told_and_nothing_is_made(world: World, monk
     monkeypatch.setattr("trizone.autoadmin.calls.tables.REPORTS_SECONDS", 0.1)
     for node in world.nodes[1:]:
         await node.close()
-    await until(lambda: world.admin.live_nodes == 1)
+    await eventually_async(lambda: world.admin.live_nodes == 1)
     reply = await world.call("CreateTable", "orders", sample_table())
     assert reply.error_type == "InternalServerError"
     assert "live storage nodes in two zones; those with one are: a." in reply.error_message
@@ -125,7 +126,7 @@ async def test_a_frozen_node_gets_replicas_but_no_leaders(world: World) -> None:
     world.pass_time(SILENT_SECONDS + 1)
     for node in world.nodes[1:]:
         await node.report()
-    await until(lambda: world.admin.live_nodes == 2)
+    await eventually_async(lambda: world.admin.live_nodes == 2)
     assert [report.node.name for report in (await world.status()).nodes] == ["b1", "c1"]
     assert described(await world.call("CreateTable", "orders", sample_table())).status == "ACTIVE"
     for partition in world.admin.topology.partitions.values():
@@ -144,7 +145,7 @@ async def test_reports_are_read_while_a_change_of_the_catalog_takes_long(world: 
             world.pass_time(SILENT_SECONDS + 1)
             for node in world.nodes:
                 await node.report()
-            await until(lambda: world.admin.live_nodes == 3)
+            await eventually_async(lambda: world.admin.live_nodes == 3)
 
 
 async def test_a_deleted_table_is_dropped_everywhere_and_its_name_is_free_at_once(world: World) -> None:
@@ -167,7 +168,7 @@ async def test_a_deleted_table_is_dropped_everywhere_and_its_name_is_free_at_onc
         node.drops = True
         await node.report()
     for node in world.nodes:
-        await node.view.until(_nothing_left)
+        await node.view.shows(_nothing_left)
 
 
 async def test_an_unfinished_deletion_goes_on_after_a_restart(world: World) -> None:
@@ -175,7 +176,7 @@ async def test_an_unfinished_deletion_goes_on_after_a_restart(world: World) -> N
     world.nodes[0].drops = False
     described(await world.call("DeleteTable", "orders"))
     slow = {world.nodes[0].place.id}
-    await world.nodes[0].view.until(
+    await world.nodes[0].view.shows(
         lambda topology: all(
             {place.node for place in partition.replicas} == slow for partition in _beside_the_ledger(topology)
         )
@@ -186,7 +187,7 @@ async def test_an_unfinished_deletion_goes_on_after_a_restart(world: World) -> N
     world.nodes[0].drops = True
     await world.nodes[0].report()
     for node in world.nodes:
-        await node.view.until(_nothing_left)
+        await node.view.shows(_nothing_left)
 
 
 async def test_a_change_reaches_everyone_and_a_stale_one_is_a_conflict(world: World) -> None:
@@ -195,7 +196,7 @@ async def test_a_change_reaches_everyone_and_a_stale_one_is_a_conflict(world: Wo
     changed = described(await world.call("UpdateTable", "orders", wanted, schema_version=1))
     assert changed == msgspec.structs.replace(wanted, schema_version=2)
     for node in world.nodes:
-        await node.view.until(lambda topology: topology.table_named("orders") == changed)
+        await node.view.shows(lambda topology: topology.table_named("orders") == changed)
     stale = await world.call("UpdateTable", "orders", wanted, schema_version=1)
     assert stale.error_type == "Conflict"
 
@@ -213,7 +214,7 @@ async def test_a_full_disk_is_an_error_and_changes_nothing(world: World, monkeyp
     for node in world.nodes:  # auto-admin begins anew with what is durable
         await node.ended.wait()
         await node.connect()
-    await until(lambda: world.admin.live_nodes == len(world.nodes))
+    await eventually_async(lambda: world.admin.live_nodes == len(world.nodes))
     assert described(await world.call("CreateTable", "orders", sample_table())).status == "ACTIVE"
 
 
@@ -242,14 +243,16 @@ async def test_a_filled_index_stays_creating_for_the_activation_delay() -> None:
     await world.call("UpdateTable", "orders", wanted, schema_version=table.schema_version)
     for node in world.nodes:
         node.filled_indexes = [index().table]
-        await node.view.until(lambda topology: topology.tables[table.id].table.global_indexes != ())
+        await node.view.shows(lambda topology: topology.tables[table.id].table.global_indexes != ())
         await node.report()
-    await until(lambda: index().status == "ACTIVE" or world.admin._control.index_delay.next_deadline < math.inf)
+    await eventually_async(
+        lambda: index().status == "ACTIVE" or world.admin._control.index_delay.next_deadline < math.inf
+    )
     assert world.admin._control.index_delay.next_deadline == world.clock.now + 1.0
     assert (index().status, index().backfilling) == ("CREATING", True)
 
     world.clock.now += 1.0
     await world.nodes[0].live_on()
     async with asyncio.timeout(30):
-        await until(lambda: index().status == "ACTIVE")
+        await eventually_async(lambda: index().status == "ACTIVE")
     await world.stop()

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from botocore.exceptions import ClientError
 
-from tests.support.launching import eventually
+from tests.support.waiting import eventually
 
 
 def back_up(client, table):

@@ -10,8 +10,9 @@ from pathlib import Path
 import boto3
 from msgspec.structs import replace
 
-from tests.support.launching import eventually, running
+from tests.support.launching import running
 from tests.support.samples import stacks as samples
+from tests.support.waiting import eventually
 from trizone.__main__ import main
 from trizone.api.stacks.model import Stack
 from trizone.api.stacks.store import unpack

@@ -12,7 +12,7 @@ import pytest
 
 from tests.integration.backups.calls import active, back_up, contents, put, refusal
 from tests.simulation.checkers.restores import recovery_request, table_request
-from tests.support.launching import eventually
+from tests.support.waiting import eventually
 from trizone import Cluster
 
 TABLES = "arn:aws:dynamodb:us-east-1:000000000000:table"

@@ -13,7 +13,8 @@ import pytest
 
 from tests.integration.backups.calls import contents, put, refusal
 from tests.simulation.checkers.restores import recovery_request, table_request
-from tests.support.launching import eventually, is_alive, pids_of, running
+from tests.support.launching import is_alive, pids_of, running
+from tests.support.waiting import eventually
 from trizone.__main__ import main
 
 pytestmark = pytest.mark.extended

@@ -10,7 +10,8 @@ import pytest
 from tests.integration.backups.calls import back_up, contents, put, refusal
 from tests.integration.backups.sites import Site, client_at
 from tests.simulation.checkers.restores import recovery_request, table_request
-from tests.support.launching import eventually, running
+from tests.support.launching import running
+from tests.support.waiting import eventually
 from trizone.__main__ import main
 from trizone.operator_tools.backup import restore
 

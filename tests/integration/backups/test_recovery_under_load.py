@@ -15,8 +15,9 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 from tests.simulation.checkers.restores import BOUND_S, WriteHistory, recovery_request, table_request
-from tests.support.launching import eventually, finished, pids_of, running, status_of
+from tests.support.launching import finished, pids_of, running, status_of
 from tests.support.seaweed import Seaweed
+from tests.support.waiting import eventually
 from trizone.dynamo.errors import ApiError
 from trizone.toolkit.client import connect
 
@@ -32,7 +33,9 @@ class Load:
         self.client, self.history, self.acknowledged = client, WriteHistory(), []
         self._over, self._lock = threading.Event(), threading.Lock()
         client.call("CreateTable", **table_request(TABLE))
-        eventually(lambda: "Latest" in str(client.call("UpdateContinuousBackups", **recovery_request(TABLE))), 60)
+        eventually(
+            lambda: "Latest" in str(client.call("UpdateContinuousBackups", **recovery_request(TABLE))), timeout=60
+        )
 
     @contextlib.contextmanager
     def running(self):
@@ -60,7 +63,7 @@ class Load:
     def period_of(self, writes):
         """Wait for so many more writes, and return when that began and ended."""
         began, wanted = time.time(), len(self.acknowledged) + writes
-        eventually(lambda: len(self.acknowledged) >= wanted, 90)
+        eventually(lambda: len(self.acknowledged) >= wanted, timeout=90)
         return began, time.time()
 
     def differences(self, periods):
@@ -72,11 +75,13 @@ class Load:
             shown = call("DescribeContinuousBackups", TableName=TABLE)["ContinuousBackupsDescription"]
             return shown["PointInTimeRecoveryDescription"].get("LatestRestorableDateTime", 0)
 
-        eventually(lambda: latest() > max(moments.values()), 120)
+        eventually(lambda: latest() > max(moments.values()), timeout=120)
         for name, moment in moments.items():
             call("RestoreTableToPointInTime", SourceTableName=TABLE, TargetTableName=name, RestoreDateTime=moment)
         for name, moment in moments.items():
-            eventually(lambda name=name: call("DescribeTable", TableName=name)["Table"]["TableStatus"] == "ACTIVE", 90)
+            eventually(
+                lambda name=name: call("DescribeTable", TableName=name)["Table"]["TableStatus"] == "ACTIVE", timeout=90
+            )
             items = call("Scan", TableName=name, ConsistentRead=True)["Items"]
             wrong += self.history.differences(items, moment - BOUND_S, moment)
         return wrong
@@ -114,7 +119,7 @@ def test_moments_around_the_death_of_the_s3_server(tmp_path):
                 before = load.period_of(1_500)
                 server.kill()
                 during = load.period_of(1_500)
-                assert eventually(lambda: status_of(data)["archive"]["problems"], 60)
+                assert eventually(lambda: status_of(data)["archive"]["problems"], timeout=60)
                 server.start()
                 after = load.period_of(1_000)
             assert load.differences([before, during, after]) == []

@@ -16,8 +16,8 @@ from tests.integration.backups.calls import active, put
 from tests.integration.backups.sites import Site
 from tests.integration.backups.transfers import ended, lines, start_import
 from tests.support.fakes.kinesis import FakeKinesis
-from tests.support.launching import eventually
 from tests.support.samples import stacks as samples
+from tests.support.waiting import eventually
 from trizone.__main__ import main
 from trizone.router.apis.registry import APIS
 from trizone.toolkit.client import connect
@@ -194,7 +194,7 @@ def use_stacks(site):
     api, secret = site.client("cloudformation"), [{"ParameterKey": "Password", "ParameterValue": "open sesame"}]
 
     def settle(name, status):
-        eventually(lambda: api.describe_stacks(StackName=name)["Stacks"][0]["StackStatus"] == status, 60)
+        eventually(lambda: api.describe_stacks(StackName=name)["Stacks"][0]["StackStatus"] == status, timeout=60)
 
     api.create_stack(StackName="shop", TemplateBody=shop(), Parameters=secret, Tags=[{"Key": "a", "Value": "b"}])
     settle("shop", "CREATE_COMPLETE")
@@ -250,9 +250,9 @@ def use_tables(site, client):
         scaling.register_scalable_target(
             **bounds, ResourceId=f"table/{resource}", ScalableDimension=dimension, Tags={"a": "b"}
         )
-    eventually(lambda: len(scaling.describe_scaling_activities(**SCALING)["ScalingActivities"]) >= 2, 60)
+    eventually(lambda: len(scaling.describe_scaling_activities(**SCALING)["ScalingActivities"]) >= 2, timeout=60)
     client.update_table(TableName="orders", ProvisionedThroughput=UNITS | {"WriteCapacityUnits": 4})
-    eventually(lambda: deletes(client, "deleted"), 60)
+    eventually(lambda: deletes(client, "deleted"), timeout=60)
     put(client, "orders", a=1)
     client.create_backup(TableName="orders", BackupName="own")
     policy = site.folder / "policy.json"

@@ -15,8 +15,8 @@ from tests.integration.backups.sites import StackSite
 from tests.simulation.checkers.restores import table_request
 from tests.support.fakes.kinesis import FakeKinesis
 from tests.support.invoke_server import InvokeServer
-from tests.support.launching import eventually
 from tests.support.samples import stacks as samples
+from tests.support.waiting import eventually
 from trizone.__main__ import main
 from trizone.cluster.archive.catalog_copy import CatalogCopy
 from trizone.cluster.archive.encoding import ArchiveDamagedError, decode_document

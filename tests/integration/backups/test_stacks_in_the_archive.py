@@ -9,8 +9,8 @@ import pytest
 
 from tests.integration.backups.calls import contents, put
 from tests.integration.backups.sites import StackSite
-from tests.support.launching import eventually
 from tests.support.samples import stacks as samples
+from tests.support.waiting import eventually
 from trizone.__main__ import main
 from trizone.cluster.archive.encoding import encode_document
 from trizone.cluster.archive.stack_copy import StackCopy

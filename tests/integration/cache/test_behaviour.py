@@ -8,17 +8,12 @@ import textwrap
 import pytest
 
 from tests.integration.cache.client import IF_NEW, STRONG, CallError, table_request
+from tests.support.waiting import eventually_async
 from trizone.cache import backend, cache, locks, name_lists, reads, store, writes
 from trizone.cache.wire import cbor, results
 
 OLD, NEW, HIDDEN = {"v": 1}, {"v": 2}, {"v": 3}
 LIFETIME_S = 300
-
-
-async def until(condition):
-    async with asyncio.timeout(20):
-        while not await condition():  # noqa: ASYNC110
-            await asyncio.sleep(0.005)
 
 
 # --- reads ---
@@ -167,7 +162,7 @@ async def test_a_transaction_replies_first_and_refreshes_later(world):
     world.cache.advance(59)
     assert [await world.dax.get("a", STRONG), await world.dax.get("a")] == [NEW, OLD]
     world.cache.advance(1)
-    await until(is_refreshed)
+    await eventually_async(is_refreshed)
     assert world.cache.statistics().item_misses == 0
 
 
@@ -306,7 +301,7 @@ async def test_items_that_cannot_be_refreshed_are_evicted(world, monkeypatch, ca
         world.cluster.faults.throttle(operation="TransactGetItems")
     finish = cause == "turn" and await world.held("PutItem", world.dax.put("a", HIDDEN))
     world.cache.advance(60)
-    await until(is_evicted)
+    await eventually_async(is_evicted)
     if finish:
         await finish()
 
@@ -322,7 +317,7 @@ async def test_hits_wait_neither_for_slow_misses_nor_for_the_counts_of_a_table(w
     world.cluster.faults.internal_error(operation="DescribeTable")
     fault = world.cluster.faults.slow(20, operation="GetItem")
     miss = asyncio.ensure_future((await world.client()).get("b"))
-    await until(is_slowed)
+    await eventually_async(is_slowed)
     world.now += 10
     assert await world.dax.get("a") == OLD
     assert miss.cancel()

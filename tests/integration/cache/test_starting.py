@@ -16,7 +16,8 @@ import pytest
 
 from tests.integration.cache.client import STRONG, CallError, Client, table_request
 from tests.support.certificates import Authority
-from tests.support.launching import Up, eventually, finished, pids_of, running, trizone_command
+from tests.support.launching import Up, finished, pids_of, running, trizone_command
+from tests.support.waiting import eventually
 from trizone import Cluster
 from trizone.__main__ import main, parser
 from trizone.cache import service

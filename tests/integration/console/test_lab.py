@@ -9,7 +9,8 @@ from playwright.sync_api import expect
 from bench.harness.browser import ANNOUNCEMENT, visit
 from tests.integration.console.samples import MARKUP
 from tests.integration.console.user import choose, fill, press, section, tab_to
-from tests.support.launching import eventually, running
+from tests.support.launching import running
+from tests.support.waiting import eventually
 from trizone.data_tools.design.file.reading import prediction_of
 from trizone.toolkit.client.router_client import RouterClient
 from trizone.toolkit.client.target import parse_endpoint

@@ -10,7 +10,8 @@ from bench.console import HIDE_TAB
 from bench.harness.browser import ANNOUNCEMENT, visit
 from tests.integration.console.samples import ATTRIBUTES, BINARY, MARKUP, key
 from tests.integration.console.user import choose, fill, press, section
-from tests.support.launching import eventually, running
+from tests.support.launching import running
+from tests.support.waiting import eventually
 from trizone.console.model import forms
 from trizone.dynamo.errors import ApiError
 from trizone.faults import Faults

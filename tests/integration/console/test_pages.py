@@ -11,7 +11,8 @@ from playwright.sync_api import expect
 from bench.harness.browser import ANNOUNCEMENT, visit
 from tests.integration.console.samples import ATTRIBUTES, BINARY, DIGITS, MARKUP, key, new_table, stored
 from tests.integration.console.user import choose, fill, press, section, submit, tab_to, upload, write_item
-from tests.support.launching import eventually, running
+from tests.support.launching import running
+from tests.support.waiting import eventually
 from trizone.console.model import forms
 from trizone.faults import Faults
 

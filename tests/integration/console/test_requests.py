@@ -12,8 +12,8 @@ import pytest
 
 from tests.clients.environments import CLIENTS, HOME, Client, NotHereError, prepare
 from tests.integration.console.samples import ATTRIBUTES, BINARY, QUOTES, key, new_table, stored
-from tests.support.launching import eventually
 from tests.support.samples.designs import shop
+from tests.support.waiting import eventually
 from trizone import Cluster
 from trizone.console.lab.pages import export
 from trizone.console.model import forms, item_actions, paging, stream_tail
@@ -126,7 +126,7 @@ def test_used_and_throttled_capacity_are_reported():
             (hot,) = session.router.hot_keys("small")
             return hot.consumed and hot.consumed[-1][0] == 0 < hot.consumed[-1][1] < hot.refused[-1][1]
 
-        assert eventually(is_reported, 60)
+        assert eventually(is_reported, timeout=60)
 
 
 def described(session, api, name):

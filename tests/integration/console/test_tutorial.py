@@ -10,7 +10,7 @@ from playwright.sync_api import expect
 from bench.harness.browser import running_console, visit
 from tests.integration.console.samples import MARKUP, key, new_table, stored
 from tests.integration.console.user import choose, fill, finish, press, section, submit, upload
-from tests.support.launching import eventually
+from tests.support.waiting import eventually
 from trizone import Cluster
 
 pytestmark = pytest.mark.slow

@@ -21,7 +21,7 @@ from tests.support.encrypted_tables import (
     rejection,
     under,
 )
-from tests.support.launching import eventually
+from tests.support.waiting import eventually
 from trizone import Cluster
 from trizone.__main__ import main
 from trizone.router.backups import restores

@@ -6,7 +6,8 @@ from pathlib import Path
 import pytest
 
 from tests.support.encrypted_tables import INACCESSIBLE, await_items, await_status, connect, create, described, files
-from tests.support.launching import eventually, finished, running
+from tests.support.launching import finished, running
+from tests.support.waiting import eventually
 from trizone.__main__ import main
 from trizone.errors import CommandError
 from trizone.operator_tools.launcher.greeting import Started, greeting
@@ -159,7 +160,7 @@ def test_an_existing_cluster_is_encrypted_and_a_made_up_key_locks_nothing(tmp_pa
     with running(*options, "--encrypt") as up:
         client = connect(up)
         up.line_with("all data and backups are lost")
-        eventually(lambda: json.loads(finished("tables", "--json", *place).stdout)[0]["encryption"] == "on", 60)
+        eventually(lambda: json.loads(finished("tables", "--json", *place).stdout)[0]["encryption"] == "on", timeout=60)
         await_items(client, "orders")
         assert described(client, "orders")["SSEDescription"] == before
         assert main(["key", "create", "mine", *place]) == 0

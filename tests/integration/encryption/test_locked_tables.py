@@ -18,8 +18,8 @@ from tests.support.encrypted_tables import (
     under,
 )
 from tests.support.fakes.kinesis import FakeKinesis
-from tests.support.launching import eventually
 from tests.support.samples.stacks import TTL, table, template
+from tests.support.waiting import eventually
 from trizone import Cluster
 from trizone.router.core.catalog import RouterCatalog
 

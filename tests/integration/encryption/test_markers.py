@@ -20,8 +20,9 @@ from tests.integration.regions.calls import EAST, WEST, create, get, replicas
 from tests.simulation.checkers.restores import recovery_request
 from tests.support.fakes.kinesis import FakeKinesis
 from tests.support.invoke_server import InvokeServer
-from tests.support.launching import eventually, finished, is_alive, running
+from tests.support.launching import finished, is_alive, running
 from tests.support.markers import decoded
+from tests.support.waiting import eventually
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(900)]
 REGIONS = (EAST, WEST, "us-west-2")
@@ -77,7 +78,9 @@ def fill_orders(regions, functions, kinesis):
     east.update_continuous_backups(**recovery_request("orders"))
     stream = f"arn:aws:kinesis:{EAST}:000000000000:stream/changes"
     east.enable_kinesis_streaming_destination(TableName="orders", StreamArn=stream)
-    eventually(lambda: "'ACTIVE'" in str(east.describe_kinesis_streaming_destination(TableName="orders")), SECONDS)
+    eventually(
+        lambda: "'ACTIVE'" in str(east.describe_kinesis_streaming_destination(TableName="orders")), timeout=SECONDS
+    )
 
     def fail(event):
         raise ValueError(event["Records"][0]["dynamodb"]["NewImage"])
@@ -92,8 +95,10 @@ def fill_orders(regions, functions, kinesis):
         east.describe_continuous_backups(TableName="orders")
     east.transact_write_items(TransactItems=puts(range(20, 30), "Transaction"))
     regions.command("fault", "add", "split-shards", "--table", "orders")
-    eventually(lambda: kinesis.records["changes"] and any(e.get("state") for e in functions.events["window"]), SECONDS)
-    eventually(lambda: "RetryAttemptsExhausted" in regions.command("trigger", "failures", "orders"), SECONDS)
+    eventually(
+        lambda: kinesis.records["changes"] and any(e.get("state") for e in functions.events["window"]), timeout=SECONDS
+    )
+    eventually(lambda: "RetryAttemptsExhausted" in regions.command("trigger", "failures", "orders"), timeout=SECONDS)
 
 
 def puts(numbers, source):
@@ -105,9 +110,9 @@ def replicate(regions):
     strong = {"MultiRegionConsistency": "STRONG", "GlobalTableWitnessUpdates": [{"Create": {"RegionName": REGIONS[2]}}]}
     for name, more in (("Eventual", {}), ("Strong", strong)):
         east.update_table(TableName=create(east, name), ReplicaUpdates=to_west, **more)
-        eventually(lambda name=name: replicas(east, name) == {WEST: "ACTIVE"}, SECONDS)
+        eventually(lambda name=name: replicas(east, name) == {WEST: "ACTIVE"}, timeout=SECONDS)
         east.put_item(TableName=name, Item={"pk": {"S": "a"}, **secret(name)})
-        eventually(lambda name=name: get(west, name, "a"), SECONDS)
+        eventually(lambda name=name: get(west, name, "a"), timeout=SECONDS)
 
 
 def transfer(regions):
@@ -134,7 +139,7 @@ def back_up(regions):
     east = regions.client()
     regions.command("cluster", "backup", "nightly")
     east.restore_table_to_point_in_time(SourceTableName="orders", TargetTableName="copy", UseLatestRestorableTime=True)
-    eventually(lambda: east.describe_table(TableName="copy")["Table"]["TableStatus"] == "ACTIVE", SECONDS)
+    eventually(lambda: east.describe_table(TableName="copy")["Table"]["TableStatus"] == "ACTIVE", timeout=SECONDS)
     assert east.scan(TableName="copy", ConsistentRead=True)["Count"] == 31
     east.delete_table(TableName="copy")
 
@@ -154,7 +159,7 @@ def crash_in_transactions(regions, up):
     with ThreadPoolExecutor() as pool:
         writers = [pool.submit(write, 100_000 * number) for number in range(1, 5)]
         try:
-            eventually(lambda: len(done) > 8, SECONDS)
+            eventually(lambda: len(done) > 8, timeout=SECONDS)
             for pid in (up.process.pid, *pids):
                 with suppress(ProcessLookupError):
                     os.kill(pid, signal.SIGKILL)

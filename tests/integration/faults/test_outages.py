@@ -4,7 +4,7 @@ import pytest
 from botocore.exceptions import ClientError, ConnectionClosedError
 
 from tests.integration.faults.programs import MANY_RETRIES, NO_RETRIES, STREAM, create_table, get, ids, key, put
-from tests.support.launching import eventually
+from tests.support.waiting import eventually
 from trizone import Cluster
 from trizone.storagenode.replicas.applier import Applier
 from trizone.storagenode.state.stale_reads import RowHistory

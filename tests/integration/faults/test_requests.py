@@ -20,7 +20,7 @@ from tests.integration.faults.programs import (
     put,
     puts,
 )
-from tests.support.launching import eventually
+from tests.support.waiting import eventually
 
 
 def error_of(call, *arguments, **options):

@@ -14,7 +14,8 @@ import boto3
 import pytest
 
 from tests.integration.faults.programs import NO_RETRIES, create_table, definition, ids, put
-from tests.support.launching import eventually, finished, is_alive, running
+from tests.support.launching import finished, is_alive, running
+from tests.support.waiting import eventually
 from trizone.__main__ import main
 from trizone.faults import FaultError, Faults
 from trizone.operator_tools.launcher.readiness import http_get
@@ -176,7 +177,7 @@ def test_a_key_or_an_index_chooses_among_spread_leaders(tmp_path):
         )
         with faults.kill(table="spread", key={"id": "a"}) as killed:
             assert killed.node == holder.leader
-        eventually(lambda: are_leaders_level(tmp_path), 60)
+        eventually(lambda: are_leaders_level(tmp_path), timeout=60)
         before = leaders(tmp_path, "spread/global")
         with faults.kill(table="spread", index="global") as killed:
             assert before[killed.node] == max(before.values())

@@ -6,7 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.launching import Up, eventually, finished, running, trizone_command
+from tests.support.launching import Up, finished, running, trizone_command
+from tests.support.waiting import eventually
 from trizone.faults import Faults
 from trizone.scenario.health import health_problem
 from trizone.toolkit.client import connect
@@ -54,12 +55,12 @@ def test_the_cluster_becomes_whole_after_the_command_is_ended(endpoint, command,
     )
     run = Up(command=trizone_command(*command(f"seconds = 3600\nfault = [{endless}]")))
     try:
-        eventually(lambda: len(faults.list()) == 4, 60)
+        eventually(lambda: len(faults.list()) == 4, timeout=60)
         assert health_problem(cluster.status())
     finally:
         run.stop(number, 60)
     assert bool(faults.list()) == (number == signal.SIGKILL)
-    eventually(lambda: not faults.list() and not health_problem(cluster.status()), 60)
+    eventually(lambda: not faults.list() and not health_problem(cluster.status()), timeout=60)
     if number == signal.SIGKILL:
         result = finished(*command("seconds = 1"), timeout=100)
         assert (result.returncode, result.stderr.count("an earlier run has left")) == (0, 2), result

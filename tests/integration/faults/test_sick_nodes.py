@@ -7,7 +7,7 @@ import pytest
 from botocore.exceptions import ClientError
 
 from tests.integration.faults.programs import MANY_RETRIES, NO_RETRIES, create_table, get, key, put
-from tests.support.launching import eventually
+from tests.support.waiting import eventually
 from trizone import Cluster
 from trizone.autoadmin import fault_controller
 from trizone.cluster.catalog.topology import Topology

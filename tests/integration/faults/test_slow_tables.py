@@ -8,7 +8,7 @@ import pytest
 from botocore.exceptions import ClientError, WaiterError
 
 from tests.integration.faults.programs import INDEXES, STREAM, create_table, definition, ids, key, put, puts
-from tests.support.launching import eventually
+from tests.support.waiting import eventually
 
 pytestmark = pytest.mark.extended
 

@@ -10,7 +10,8 @@ from email.utils import parsedate_to_datetime
 import pytest
 
 from tests.integration.faults.programs import KEYS, create_table, ids, key
-from tests.support.launching import called, eventually
+from tests.support.launching import called
+from tests.support.waiting import eventually
 from trizone import Cluster
 from trizone.autoadmin import fault_controller
 from trizone.cluster.catalog.topology import Topology
@@ -57,7 +58,7 @@ def test_the_status_names_the_process_until_the_fault_ends(trizone_cluster, triz
         eventually(lambda: clocks(trizone_cluster) == {process: ("wrong", -90, False)})
         with trizone_faults.wrong_clock(process, HOUR):
             eventually(lambda: clocks(trizone_cluster) == {process: ("wrong", HOUR, False)})
-    eventually(lambda: not clocks(trizone_cluster), reporting.EXPIRY_S / 2)
+    eventually(lambda: not clocks(trizone_cluster), timeout=reporting.EXPIRY_S / 2)
 
 
 @pytest.mark.extended

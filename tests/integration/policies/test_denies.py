@@ -4,9 +4,9 @@ import pytest
 from botocore.exceptions import ClientError
 
 from tests.integration.regions.calls import EAST, WEST, create, global_table, replicas
-from tests.integration.regions.linked import until
 from tests.support.samples import stacks
 from tests.support.samples.access import PREFIX, allow, deny, policy
+from tests.support.waiting import eventually
 from trizone.dynamo.errors import ApiError
 from trizone.router.access.resource_policies import LOCKOUT
 
@@ -33,7 +33,7 @@ def test_a_tag_keeps_a_table_until_it_is_removed(regions):
     assert "explicit deny" in regions.refusal([ALL, NOT_PROD], "DeleteTable", {"TableName": name})
     db.untag_resource(ResourceArn=PREFIX + name, TagKeys=["stage"])
     regions.call([ALL, NOT_PROD], "DeleteTable", {"TableName": name})
-    until("the table is gone", lambda: name not in db.list_tables()["TableNames"])
+    eventually(lambda: name not in db.list_tables()["TableNames"], "the table is gone")
 
 
 @pytest.mark.parametrize(
@@ -66,7 +66,7 @@ def test_a_replicas_own_tags_and_policy_keep_it(regions):
     assert replicas(east, name) == {WEST: "ACTIVE"}
     west.delete_resource_policy(ResourceArn=THERE + name)
     regions.call([ALL], "UpdateTable", body)
-    until("the replica is gone", lambda: name not in west.list_tables()["TableNames"])
+    eventually(lambda: name not in west.list_tables()["TableNames"], "the replica is gone")
 
 
 def test_a_table_of_another_region_is_restored_by_its_own_tags(regions, monkeypatch):
@@ -88,7 +88,9 @@ def test_a_stack_adds_no_replica_in_a_denied_region(regions):
     body = {"StackName": "wide", "TemplateBody": stacks.template(Orders=stacks.global_table(WEST, TableName="wide"))}
     regions.call([ALL, deny("*", f"{THERE}*")], "cloudformation:CreateStack", body)
     api = regions.client(EAST, "cloudformation")
-    until("it has ended", lambda: "PROGRESS" not in api.describe_stacks(StackName="wide")["Stacks"][0]["StackStatus"])
+    eventually(
+        lambda: "PROGRESS" not in api.describe_stacks(StackName="wide")["Stacks"][0]["StackStatus"], "it has ended"
+    )
     assert f"dynamodb:CreateTable on resource: {THERE}wide" in str(api.describe_stack_events(StackName="wide"))
     assert "wide" not in regions.client(WEST).list_tables()["TableNames"]
 

@@ -10,10 +10,10 @@ from typing import NamedTuple
 import pytest
 
 from tests.integration.regions.calls import EAST, WEST, create, global_table
-from tests.integration.regions.linked import until
 from tests.support.operations import OPERATIONS
 from tests.support.samples.access import allow, deny
 from tests.support.samples.stacks import table, template
+from tests.support.waiting import eventually
 from trizone.dynamo.access.condition_keys import CONDITION_KEYS
 from trizone.dynamo.errors import ApiError
 
@@ -69,7 +69,9 @@ def made(regions):
     mapping = regions.call([ALL], "lambda:CreateEventSourceMapping", source | {"Tags": PROD, "Local": True})
     stacks = regions.client(EAST, "cloudformation")
     stack = stacks.create_stack(StackName="shop", TemplateBody=template(Orders=table()), Tags=TAGS)["StackId"]
-    until("the stack is complete", lambda: stacks.describe_stacks()["Stacks"][0]["StackStatus"] == "CREATE_COMPLETE")
+    eventually(
+        lambda: stacks.describe_stacks()["Stacks"][0]["StackStatus"] == "CREATE_COMPLETE", "the stack is complete"
+    )
     return SimpleNamespace(
         name=name,
         arn=arn,

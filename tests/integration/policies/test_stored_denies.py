@@ -10,11 +10,11 @@ import pytest
 
 from tests.integration.backups.sites import Site
 from tests.integration.regions.calls import EAST, WEST, add, create, is_joined
-from tests.integration.regions.linked import until
 from tests.integration.stacks.driver import StackDriver
 from tests.support.launching import finished, running
 from tests.support.samples import stacks
 from tests.support.samples.access import PREFIX, allow, deny, policy
+from tests.support.waiting import eventually
 from trizone import Cluster
 from trizone.dynamo.errors import validation
 
@@ -88,7 +88,7 @@ def test_its_table_gets_a_replica_which_has_no_policy_as_on_dynamodb(regions):
     with as_a_release("check_new_denies"):
         name = create(east, ResourcePolicy=policy(OF_TABLE))
     add(east, name, WEST)
-    until("both regions are replicas", lambda: is_joined(east, name, WEST) and is_joined(west, name, EAST))
+    eventually(lambda: is_joined(east, name, WEST) and is_joined(west, name, EAST), "both regions are replicas")
     assert statements_of(east, name) == [OF_TABLE]
     with pytest.raises(west.exceptions.PolicyNotFoundException):
         statements_of(west, name)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import uuid
 from typing import Any
 
-from tests.integration.regions.linked import until
+from tests.support.waiting import eventually
 
 EAST, WEST = "us-east-1", "eu-west-1"
 
@@ -44,7 +44,7 @@ def get(client: Any, name: str, pk: str) -> Any:
 def global_table(east: Any, west: Any, **members: Any) -> str:
     name = create(east, **members)
     add(east, name, WEST)
-    until("both regions are replicas", lambda: is_joined(east, name, WEST) and is_joined(west, name, EAST))
+    eventually(lambda: is_joined(east, name, WEST) and is_joined(west, name, EAST), "both regions are replicas")
     return name
 
 

@@ -4,8 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import threading
-import time
-from collections.abc import Callable, Coroutine
+from collections.abc import Coroutine
 from concurrent.futures import Future
 from contextlib import AsyncExitStack
 from pathlib import Path
@@ -24,7 +23,6 @@ from trizone.testing.embedded.services import Services
 
 START_S = 30.0
 WAIT_S = 20.0
-PAUSE_S = 0.05
 FIRST_PORT = 900
 R = TypeVar("R")
 
@@ -123,14 +121,3 @@ class Regions:
             aws_secret_access_key="any",
             config=Config(retries={"max_attempts": 3}),
         )
-
-
-def until(what: str, holds: Callable[[], Any], seconds: float = WAIT_S) -> Any:
-    """Wait until `holds` gives something true, and return that."""
-    deadline = time.monotonic() + seconds
-    while True:
-        found = holds()
-        if found:
-            return found
-        assert time.monotonic() < deadline, f"it never came to be that {what}"
-        time.sleep(PAUSE_S)

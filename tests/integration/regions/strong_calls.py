@@ -1,7 +1,7 @@
 """Creates, describes and dissolves strong tables through boto3."""
 
 from tests.integration.faults.programs import create_table
-from tests.support.launching import eventually
+from tests.support.waiting import eventually
 
 HERE, THERE, THIRD = REGIONS = ("us-east-1", "us-east-2", "us-west-2")
 

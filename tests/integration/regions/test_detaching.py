@@ -10,7 +10,8 @@ import pytest
 
 from tests.integration.faults.programs import create_table, ids, put
 from tests.integration.regions.strong_calls import HERE, REGIONS, THERE, THIRD, shown, strong_table, updates
-from tests.support.launching import eventually, finished, pids_of, running
+from tests.support.launching import finished, pids_of, running
+from tests.support.waiting import eventually
 
 pytestmark = pytest.mark.slow
 

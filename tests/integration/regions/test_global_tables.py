@@ -9,7 +9,8 @@ from typing import Any
 import pytest
 
 from tests.integration.regions.calls import EAST, WEST, add, create, get, global_table, is_joined, replicas, scan
-from tests.integration.regions.linked import Regions, until
+from tests.integration.regions.linked import Regions
+from tests.support.waiting import eventually
 
 
 @pytest.fixture(scope="module")
@@ -32,10 +33,10 @@ def test_writes_and_deletes_come_to_the_other_region(east: Any, west: Any) -> No
     name = global_table(east, west)
     east.put_item(TableName=name, Item={"pk": {"S": "a"}, "from": {"S": "east"}})
     west.put_item(TableName=name, Item={"pk": {"S": "b"}, "from": {"S": "west"}})
-    until("west has east's item", lambda: get(west, name, "a"))
-    until("east has west's item", lambda: get(east, name, "b"))
+    eventually(lambda: get(west, name, "a"), "west has east's item")
+    eventually(lambda: get(east, name, "b"), "east has west's item")
     west.delete_item(TableName=name, Key={"pk": {"S": "a"}})
-    until("the delete came to east", lambda: get(east, name, "a") is None)
+    eventually(lambda: get(east, name, "a") is None, "the delete came to east")
     assert get(west, name, "a") is None
 
 
@@ -62,8 +63,8 @@ def test_a_full_table_is_copied_while_writes_go_on(east: Any, west: Any) -> None
         east.put_item(TableName=name, Item={"pk": {"S": f"old-{n}"}, "n": {"N": "1"}})
         east.delete_item(TableName=name, Key={"pk": {"S": f"old-{n + 1}"}})
         east.put_item(TableName=name, Item={"pk": {"S": f"new-{n}"}, "n": {"N": "1"}})
-    until("the replica is filled", lambda: is_joined(east, name, WEST))
-    until("both hold the same", lambda: scan(east, name) == scan(west, name))
+    eventually(lambda: is_joined(east, name, WEST), "the replica is filled")
+    eventually(lambda: scan(east, name) == scan(west, name), "both hold the same")
     assert len(scan(west, name)) == 300
     assert scan(west, name)["old-3"]["n"] == {"N": "1"}
     assert west.describe_table(TableName=name)["Table"]["ItemCount"] == 300
@@ -77,7 +78,7 @@ def test_concurrent_writes_end_alike_with_the_last_one(east: Any, west: Any) -> 
             for client, region in ((east, EAST), (west, WEST)):
                 item = {"pk": {"S": f"k{n}"}, "by": {"S": region}, "round": {"N": str(round_)}}
                 client.put_item(TableName=name, Item=item)
-    until("both hold the same", lambda: scan(east, name) == scan(west, name))
+    eventually(lambda: scan(east, name) == scan(west, name), "both hold the same")
     found = scan(east, name)
     assert len(found) == 8
     assert all(item["round"] == {"N": "2"} for item in found.values()), "a write that follows another is never beaten"
@@ -87,11 +88,11 @@ def test_both_streams_tell_all_writes_and_the_origin_is_not_told_again(east: Any
     """Each replica's stream has every write, whichever region made it."""
     name = global_table(east, west)
     east.put_item(TableName=name, Item={"pk": {"S": "a"}, "v": {"N": "1"}})
-    until("west has it", lambda: get(west, name, "a"))
+    eventually(lambda: get(west, name, "a"), "west has it")
     west.put_item(TableName=name, Item={"pk": {"S": "a"}, "v": {"N": "2"}})
-    until("east has west's", lambda: get(east, name, "a")["v"] == {"N": "2"})
+    eventually(lambda: get(east, name, "a")["v"] == {"N": "2"}, "east has west's")
     west.delete_item(TableName=name, Key={"pk": {"S": "a"}})
-    until("east has the delete", lambda: get(east, name, "a") is None)
+    eventually(lambda: get(east, name, "a") is None, "east has the delete")
     expected = ["INSERT", "MODIFY", "REMOVE"]
     for region in (EAST, WEST):
         assert [record["eventName"] for record in records(regions, region, name)] == expected
@@ -114,27 +115,27 @@ def records(regions: Regions, region: str, name: str) -> list[Any]:
 def test_a_replica_that_is_removed_is_deleted_and_can_be_added_again(east: Any, west: Any) -> None:
     name = global_table(east, west)
     east.put_item(TableName=name, Item={"pk": {"S": "a"}})
-    until("west has it", lambda: get(west, name, "a"))
+    eventually(lambda: get(west, name, "a"), "west has it")
     east.update_table(TableName=name, ReplicaUpdates=[{"Delete": {"RegionName": WEST}}])
-    until("the table is gone there", lambda: name not in west.list_tables()["TableNames"])
-    until("nothing is left of it here", lambda: replicas(east, name) == {})
+    eventually(lambda: name not in west.list_tables()["TableNames"], "the table is gone there")
+    eventually(lambda: replicas(east, name) == {}, "nothing is left of it here")
     east.delete_item(TableName=name, Key={"pk": {"S": "a"}})
     east.put_item(TableName=name, Item={"pk": {"S": "b"}})
     add(east, name, WEST)
-    until("it is back", lambda: is_joined(east, name, WEST) and is_joined(west, name, EAST))
-    until("it holds the same", lambda: set(scan(west, name)) == {"b"})
+    eventually(lambda: is_joined(east, name, WEST) and is_joined(west, name, EAST), "it is back")
+    eventually(lambda: set(scan(west, name)) == {"b"}, "it holds the same")
     west.put_item(TableName=name, Item={"pk": {"S": "c"}})
-    until("it sends", lambda: get(east, name, "c"))
+    eventually(lambda: get(east, name, "c"), "it sends")
 
 
 def test_a_region_leaves_by_deleting_its_table(east: Any, west: Any) -> None:
     name = global_table(east, west)
     east.put_item(TableName=name, Item={"pk": {"S": "a"}})
-    until("west has it", lambda: get(west, name, "a"))
+    eventually(lambda: get(west, name, "a"), "west has it")
     answer = west.delete_table(TableName=name)
     assert answer["TableDescription"]["TableStatus"] == "DELETING"
-    until("it is gone", lambda: name not in west.list_tables()["TableNames"])
-    until("the others go on without it", lambda: replicas(east, name) == {})
+    eventually(lambda: name not in west.list_tables()["TableNames"], "it is gone")
+    eventually(lambda: replicas(east, name) == {}, "the others go on without it")
     assert get(east, name, "a")
 
 
@@ -142,15 +143,15 @@ def test_a_region_leaves_by_deleting_its_table(east: Any, west: Any) -> None:
 def test_only_the_region_that_expires_an_item_sends_its_delete(east: Any, west: Any, regions: Regions) -> None:
     name = global_table(east, west)
     west.update_time_to_live(TableName=name, TimeToLiveSpecification={"Enabled": True, "AttributeName": "expires"})
-    until("the setting came", lambda: expiring(east, name) == "expires")
+    eventually(lambda: expiring(east, name) == "expires", "the setting came")
     east.put_item(TableName=name, Item={"pk": {"S": "a"}, "expires": {"N": "1000000000"}})
     east.put_item(TableName=name, Item={"pk": {"S": "b"}, "expires": {"N": str(10**10)}})
     assert get(east, name, "a"), "one that expired more than five years ago stays"
     soon = str(int(time.time()) - 60)
     east.put_item(TableName=name, Item={"pk": {"S": "c"}, "expires": {"N": soon}})
-    until("it is gone here", lambda: get(east, name, "c") is None)
-    until("and there", lambda: get(west, name, "c") is None)
-    until("both streams tell it", lambda: all(removed(regions, region, name) for region in (EAST, WEST)))
+    eventually(lambda: get(east, name, "c") is None, "it is gone here")
+    eventually(lambda: get(west, name, "c") is None, "and there")
+    eventually(lambda: all(removed(regions, region, name) for region in (EAST, WEST)), "both streams tell it")
 
 
 def expiring(client: Any, name: str) -> str | None:
@@ -167,7 +168,7 @@ def removed(regions: Regions, region: str, name: str) -> list[Any]:
 def test_global_indexes_are_made_everywhere_and_fed_by_all_writes(east: Any, west: Any) -> None:
     name = global_table(east, west)
     east.put_item(TableName=name, Item={"pk": {"S": "a"}, "g": {"S": "x"}})
-    until("west has it", lambda: get(west, name, "a"))
+    eventually(lambda: get(west, name, "a"), "west has it")
     index = {
         "IndexName": "by_g",
         "KeySchema": [{"AttributeName": "g", "KeyType": "HASH"}],
@@ -179,12 +180,12 @@ def test_global_indexes_are_made_everywhere_and_fed_by_all_writes(east: Any, wes
         GlobalSecondaryIndexUpdates=[{"Create": index}],
     )
     for client in (east, west):
-        until("the index is there", lambda client=client: indexes(client, name) == {"by_g": "ACTIVE"})  # type: ignore[misc]
+        eventually(lambda client=client: indexes(client, name) == {"by_g": "ACTIVE"}, "the index is there")  # type: ignore[misc]
     east.put_item(TableName=name, Item={"pk": {"S": "b"}, "g": {"S": "x"}})
     for client in (east, west):
-        until("it has both", lambda client=client: by_g(client, name, "x") == {"a", "b"})  # type: ignore[misc]
+        eventually(lambda client=client: by_g(client, name, "x") == {"a", "b"}, "it has both")  # type: ignore[misc]
     west.update_table(TableName=name, GlobalSecondaryIndexUpdates=[{"Delete": {"IndexName": "by_g"}}])
-    until("it is gone everywhere", lambda: indexes(east, name) == {} == indexes(west, name))
+    eventually(lambda: indexes(east, name) == {} == indexes(west, name), "it is gone everywhere")
 
 
 def indexes(client: Any, name: str) -> dict[str, str]:
@@ -214,11 +215,13 @@ def test_the_calls_of_2017(east: Any, west: Any) -> None:
     assert made["GlobalTableStatus"] == "CREATING"
     assert made["GlobalTableArn"] == f"arn:aws:dynamodb::000000000000:global-table/{name}"
     for client in (east, west):
-        until("it is active", lambda client=client: statuses_2017(client, name) == {EAST: "ACTIVE", WEST: "ACTIVE"})  # type: ignore[misc]
+        eventually(
+            lambda client=client: statuses_2017(client, name) == {EAST: "ACTIVE", WEST: "ACTIVE"}, "it is active"
+        )  # type: ignore[misc]
     with pytest.raises(east.exceptions.GlobalTableAlreadyExistsException):
         east.create_global_table(GlobalTableName=name, ReplicationGroup=group)
     east.put_item(TableName=name, Item={"pk": {"S": "a"}})
-    until("west has it", lambda: get(west, name, "a"))
+    eventually(lambda: get(west, name, "a"), "west has it")
     found = west.list_global_tables(RegionName=EAST)["GlobalTables"]
     assert {"GlobalTableName": name, "ReplicationGroup": sorted(group, key=lambda each: each["RegionName"])} in found
     settings = west.describe_global_table_settings(GlobalTableName=name)["ReplicaSettings"]
@@ -227,7 +230,7 @@ def test_the_calls_of_2017(east: Any, west: Any) -> None:
     with pytest.raises(east.exceptions.ReplicaAlreadyExistsException):
         east.update_global_table(GlobalTableName=name, ReplicaUpdates=[{"Create": {"RegionName": WEST}}])
     east.update_global_table(GlobalTableName=name, ReplicaUpdates=[{"Delete": {"RegionName": WEST}}])
-    until("west is on its own", lambda: not is_known_2017(west, name))
+    eventually(lambda: not is_known_2017(west, name), "west is on its own")
     with pytest.raises(east.exceptions.ReplicaNotFoundException):
         east.update_global_table(GlobalTableName=name, ReplicaUpdates=[{"Delete": {"RegionName": WEST}}])
     assert get(west, name, "a"), "a region that is removed keeps its table"
@@ -272,5 +275,5 @@ def test_a_region_that_has_a_table_of_this_name_gets_no_replica(east: Any, west:
     name = create(east)
     create(west, name=name)
     add(east, name, WEST)
-    until("that is told", lambda: replicas(east, name) == {WEST: "CREATION_FAILED"})
+    eventually(lambda: replicas(east, name) == {WEST: "CREATION_FAILED"}, "that is told")
     assert "GlobalTableVersion" not in west.describe_table(TableName=name)["Table"]

@@ -9,7 +9,8 @@ from typing import Any
 import pytest
 
 from tests.integration.regions.calls import get, global_table, replicas, scan
-from tests.integration.regions.linked import Regions, until
+from tests.integration.regions.linked import Regions
+from tests.support.waiting import eventually
 from trizone.cluster.wire import regions_pb2
 from trizone.dynamo.regions import replica_of
 from trizone.storagenode.replicas.hosted import HostedReplica
@@ -77,38 +78,38 @@ def status(regions: Regions, region: str, name: str) -> regions_pb2.LinkStatus:
 def test_a_link_that_was_down_catches_up_from_where_it_was(east: Any, west: Any, regions: Regions) -> None:
     name = global_table(east, west)
     east.put_item(TableName=name, Item={"pk": {"S": "before"}})
-    until("west has it", lambda: get(west, name, "before"))
+    eventually(lambda: get(west, name, "before"), "west has it")
     regions.stop_replicator(WEST)
     for n in range(40):
         east.put_item(TableName=name, Item={"pk": {"S": f"e{n}"}})
         west.put_item(TableName=name, Item={"pk": {"S": f"w{n}"}})
     east.delete_item(TableName=name, Key={"pk": {"S": "before"}})
-    until("what waits is told", lambda: status(regions, EAST, name).pending >= 41)
-    until("so is the reason", lambda: "cannot be reached" in status(regions, EAST, name).last_error)
+    eventually(lambda: status(regions, EAST, name).pending >= 41, "what waits is told")
+    eventually(lambda: "cannot be reached" in status(regions, EAST, name).last_error, "so is the reason")
     assert status(regions, EAST, name).lag_seconds > 0
     assert set(scan(west, name)) == {"before", *(f"w{n}" for n in range(40))}, "it serves on"
     regions.start_replicator(WEST)
-    until("both hold the same", lambda: scan(east, name) == scan(west, name))
+    eventually(lambda: scan(east, name) == scan(west, name), "both hold the same")
     assert len(scan(east, name)) == 80
-    until("nothing waits any more", lambda: status(regions, EAST, name).pending == 0)
+    eventually(lambda: status(regions, EAST, name).pending == 0, "nothing waits any more")
     assert status(regions, EAST, name).lag_seconds == 0
 
 
 def test_of_two_replicators_one_carries_on_when_the_other_dies(east: Any, west: Any, regions: Regions) -> None:
     name = global_table(east, west)
     second = regions.start_replicator(EAST, name="second", listen="127.0.0.1:0")
-    until("it has its links", lambda: any(link.table == name and link.partitions for link in second.table_links()))
+    eventually(lambda: any(link.table == name and link.partitions for link in second.table_links()), "it has its links")
     for n in range(30):
         east.put_item(TableName=name, Item={"pk": {"S": f"a{n}"}})
-    until("west has them", lambda: len(scan(west, name)) == 30)
+    eventually(lambda: len(scan(west, name)) == 30, "west has them")
     regions.stop_replicator(EAST)
     for n in range(30):
         east.put_item(TableName=name, Item={"pk": {"S": f"b{n}"}})
-    until("the other one carries on", lambda: len(scan(west, name)) == 60)
+    eventually(lambda: len(scan(west, name)) == 60, "the other one carries on")
     regions.run(second.stop())
     regions.start_replicator(EAST)
     east.put_item(TableName=name, Item={"pk": {"S": "c"}})
-    until("so does the first, started anew", lambda: get(west, name, "c"))
+    eventually(lambda: get(west, name, "c"), "so does the first, started anew")
 
 
 @pytest.mark.slow
@@ -119,7 +120,7 @@ def test_a_leader_that_changes_loses_and_doubles_nothing(east: Any, west: Any, r
             east.put_item(TableName=name, Item={"pk": {"S": f"r{round_}-{n}"}})
         for region in (EAST, WEST):
             regions.run(hand_over(regions, region, name))
-    until("both hold the same", lambda: scan(east, name) == scan(west, name))
+    eventually(lambda: scan(east, name) == scan(west, name), "both hold the same")
     assert len(scan(west, name)) == 80
 
 
@@ -133,15 +134,15 @@ def test_tombstones_go_when_every_region_has_the_delete(east: Any, west: Any, re
     name = global_table(east, west)
     for n in range(20):
         east.put_item(TableName=name, Item={"pk": {"S": f"k{n}"}})
-    until("west has them", lambda: len(scan(west, name)) == 20)
+    eventually(lambda: len(scan(west, name)) == 20, "west has them")
     regions.stop_replicator(WEST)
     for n in range(20):
         east.delete_item(TableName=name, Key={"pk": {"S": f"k{n}"}})
-    until("they are kept for west", lambda: tombstones(regions, EAST, name) == 20)
+    eventually(lambda: tombstones(regions, EAST, name) == 20, "they are kept for west")
     regions.start_replicator(WEST)
-    until("west has the deletes", lambda: scan(west, name) == {})
+    eventually(lambda: scan(west, name) == {}, "west has the deletes")
     for region in (EAST, WEST):
-        until("they are let go", lambda region=region: tombstones(regions, region, name) == 0)  # type: ignore[misc]
+        eventually(lambda region=region: tombstones(regions, region, name) == 0, "they are let go")  # type: ignore[misc]
     assert scan(east, name) == {}
 
 
@@ -159,7 +160,7 @@ def test_a_comparison_finds_and_mends_what_differs(with_lasting_tombstones) -> N
     name = global_table(east, west)
     for n in range(50):
         east.put_item(TableName=name, Item={"pk": {"S": f"k{n}"}})
-    until("west has them", lambda: len(scan(west, name)) == 50)
+    eventually(lambda: len(scan(west, name)) == 50, "west has them")
     found = compare(regions, EAST, name)
     assert (found.items_here, found.items_there, found.differing) == (50, 50, 0)
     # Lose changes on the way. Both replicators stop, because a running one resends what it has already read.
@@ -170,7 +171,9 @@ def test_a_comparison_finds_and_mends_what_differs(with_lasting_tombstones) -> N
         client.delete_item(TableName=name, Key={"pk": {"S": f"k{number}"}})
         regions.run(skip(regions, region, name))
     leaders = led(regions, EAST, name) + led(regions, WEST, name)
-    until("applied", lambda: all(each.partition.applied.position == each.replica.last_position for each in leaders))
+    eventually(
+        lambda: all(each.partition.applied.position == each.replica.last_position for each in leaders), "applied"
+    )
     for region in (EAST, WEST):
         regions.start_replicator(region)
     assert scan(east, name) != scan(west, name)
@@ -193,21 +196,21 @@ async def skip(regions: Regions, region: str, name: str) -> None:
 def test_a_region_that_is_too_far_behind_is_cut_off(east: Any, west: Any, regions: Regions) -> None:
     name = global_table(east, west)
     east.put_item(TableName=name, Item={"pk": {"S": "a"}})
-    until("west has it", lambda: get(west, name, "a"))
+    eventually(lambda: get(west, name, "a"), "west has it")
     table = regions.clusters[EAST].auto_admin.topology.table_named(name)
     assert table is not None
     entry = replica_of(table, WEST)
     assert entry is not None
     regions.run(propose(regions, EAST, name, encode_cut_off(entry.number)))
-    until("it is no replica any more", lambda: replicas(east, name) == {} == replicas(west, name))
+    eventually(lambda: replicas(east, name) == {} == replicas(west, name), "it is no replica any more")
     east.put_item(TableName=name, Item={"pk": {"S": "b"}})
     west.put_item(TableName=name, Item={"pk": {"S": "c"}})
     assert set(scan(west, name)) == {"a", "c"}, "it keeps its table, as it is"
     west.delete_table(TableName=name)
-    until("its table is gone", lambda: name not in west.list_tables()["TableNames"])
+    eventually(lambda: name not in west.list_tables()["TableNames"], "its table is gone")
     east.update_table(TableName=name, ReplicaUpdates=[{"Create": {"RegionName": WEST}}])
-    until("it is back", lambda: replicas(east, name) == {WEST: "ACTIVE"})
-    until("it holds the same", lambda: set(scan(west, name)) == {"a", "b"})
+    eventually(lambda: replicas(east, name) == {WEST: "ACTIVE"}, "it is back")
+    eventually(lambda: set(scan(west, name)) == {"a", "b"}, "it holds the same")
 
 
 async def propose(regions: Regions, region: str, name: str, payload: bytes) -> None:
@@ -222,19 +225,19 @@ def test_a_link_parks_while_changes_are_ahead_of_the_clock(east: Any, west: Any,
         for node in nodes:
             patch.setattr(node.clock, "wall", lambda: time.time() + 64.0)
         east.put_item(TableName=name, Item={"pk": {"S": "ahead"}})
-        until("the link is parked", lambda: status(regions, EAST, name).parked)
+        eventually(lambda: status(regions, EAST, name).parked, "the link is parked")
         assert "ahead of the clock" in status(regions, EAST, name).last_error
         assert get(west, name, "ahead") is None
-        until("its time has come", lambda: get(west, name, "ahead"))
-        until("the link has the other region's reply", lambda: not status(regions, EAST, name).parked)
+        eventually(lambda: get(west, name, "ahead"), "its time has come")
+        eventually(lambda: not status(regions, EAST, name).parked, "the link has the other region's reply")
         west.put_item(TableName=name, Item={"pk": {"S": "ahead"}, "later": {"BOOL": True}})
-        until("what follows it wins", lambda: "later" in (get(east, name, "ahead") or {}))
+        eventually(lambda: "later" in (get(east, name, "ahead") or {}), "what follows it wins")
 
 
 def test_a_replica_that_is_removed_and_added_again_at_once_begins_anew(east: Any, west: Any, regions: Regions) -> None:
     name = global_table(east, west)
     west.put_item(TableName=name, Item={"pk": {"S": "a"}})
-    until("east has it", lambda: get(east, name, "a"))
+    eventually(lambda: get(east, name, "a"), "east has it")
     regions.stop_replicator(WEST)
     west.put_item(TableName=name, Item={"pk": {"S": "of an earlier life"}})
     east.update_table(TableName=name, ReplicaUpdates=[{"Delete": {"RegionName": WEST}}])
@@ -242,5 +245,5 @@ def test_a_replica_that_is_removed_and_added_again_at_once_begins_anew(east: Any
     east.delete_item(TableName=name, Key={"pk": {"S": "a"}})
     east.put_item(TableName=name, Item={"pk": {"S": "b"}})
     regions.start_replicator(WEST)
-    until("it is back", lambda: replicas(east, name) == {WEST: "ACTIVE"})
-    until("it holds the same", lambda: set(scan(west, name)) == {"b"} == set(scan(east, name)))
+    eventually(lambda: replicas(east, name) == {WEST: "ACTIVE"}, "it is back")
+    eventually(lambda: set(scan(west, name)) == {"b"} == set(scan(east, name)), "it holds the same")

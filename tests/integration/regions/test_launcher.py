@@ -13,8 +13,9 @@ import boto3
 import pytest
 
 from tests.integration.regions.calls import add, create, get, is_joined, replicas
-from tests.support.launching import Up, called, eventually, finished
+from tests.support.launching import Up, called, finished
 from tests.support.launching import running as running_up
+from tests.support.waiting import eventually
 
 pytestmark = pytest.mark.extended
 

@@ -7,8 +7,9 @@ from botocore.exceptions import ClientError
 from msgspec.structs import replace
 
 from tests.integration.regions.calls import EAST, WEST, global_table
-from tests.integration.regions.linked import Regions, until
+from tests.integration.regions.linked import Regions
 from tests.support.samples.autoadmin import sample_table
+from tests.support.waiting import eventually
 from trizone.dynamo.regions import REQUEST_S, made_global, settings_of
 from trizone.dynamo.table import ReplicaRequest
 from trizone.replicator.shared_settings import with_request_served
@@ -60,7 +61,7 @@ def test_a_protected_replica_cannot_be_removed(regions):
         east.update_table(TableName=name, ReplicaUpdates=removal)
     west.update_table(TableName=name, DeletionProtectionEnabled=False)
     east.update_table(TableName=name, ReplicaUpdates=removal)
-    until("the replica is gone", lambda: name not in west.list_tables()["TableNames"])
+    eventually(lambda: name not in west.list_tables()["TableNames"], "the replica is gone")
 
 
 def test_a_request_takes_effect_once_soon_and_over_no_other_change():

@@ -25,7 +25,7 @@ from tests.integration.faults.programs import (
 )
 from tests.integration.regions.linked import Regions
 from tests.integration.regions.strong_calls import HERE, REGIONS, THERE, THIRD, shown, strong_table, updates
-from tests.support.launching import eventually
+from tests.support.waiting import eventually
 from trizone import Cluster
 from trizone.console.session import ConsoleSession
 from trizone.storagenode.replica_metrics import table_metrics

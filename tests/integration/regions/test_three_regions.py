@@ -8,7 +8,8 @@ from typing import Any
 import pytest
 
 from tests.integration.regions.calls import add, create, replicas, scan
-from tests.integration.regions.linked import Regions, until
+from tests.integration.regions.linked import Regions
+from tests.support.waiting import eventually
 
 pytestmark = pytest.mark.extended
 
@@ -39,7 +40,7 @@ def test_three_regions_end_alike_and_two_go_on_without_the_third(clients: dict[s
     for n in range(30):
         clients[EAST].put_item(TableName=name, Item={"pk": {"S": f"old-{n}"}})
     add(clients[EAST], name, WEST)
-    until("two are joined", lambda: joined(clients, name, EAST, WEST))
+    eventually(lambda: joined(clients, name, EAST, WEST), "two are joined")
     for n in range(10):
         clients[WEST].put_item(TableName=name, Item={"pk": {"S": f"west-{n}"}})
         clients[EAST].delete_item(TableName=name, Key={"pk": {"S": f"old-{n}"}})
@@ -48,16 +49,16 @@ def test_three_regions_end_alike_and_two_go_on_without_the_third(clients: dict[s
         for region in (EAST, WEST):
             item = {"pk": {"S": "contended"}, "by": {"S": region}, "n": {"N": str(round_)}}
             clients[region].put_item(TableName=name, Item=item)
-    until("three are joined", lambda: joined(clients, name, *NAMES))
+    eventually(lambda: joined(clients, name, *NAMES), "three are joined")
     clients[SOUTH].put_item(TableName=name, Item={"pk": {"S": "south"}})
-    until("all hold the same", lambda: alike(clients, name, *NAMES))
+    eventually(lambda: alike(clients, name, *NAMES), "all hold the same")
     found = scan(clients[SOUTH], name)
     assert set(found) == {*(f"old-{n}" for n in range(10, 30)), *(f"west-{n}" for n in range(10)), "contended", "south"}
     assert found["contended"]["n"] == {"N": "2"}
     clients[EAST].update_table(TableName=name, ReplicaUpdates=[{"Delete": {"RegionName": SOUTH}}])
-    until("it is gone", lambda: name not in clients[SOUTH].list_tables()["TableNames"])
-    until("the others know", lambda: joined(clients, name, EAST, WEST))
+    eventually(lambda: name not in clients[SOUTH].list_tables()["TableNames"], "it is gone")
+    eventually(lambda: joined(clients, name, EAST, WEST), "the others know")
     clients[EAST].put_item(TableName=name, Item={"pk": {"S": "after"}})
-    until("they go on", lambda: alike(clients, name, EAST, WEST))
+    eventually(lambda: alike(clients, name, EAST, WEST), "they go on")
     assert "after" in scan(clients[WEST], name)
     assert "south" in scan(clients[EAST], name), "what a region wrote stays when it goes"

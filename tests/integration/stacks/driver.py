@@ -5,8 +5,8 @@ from uuid import uuid4
 import pytest
 from botocore.exceptions import ClientError
 
-from tests.support.launching import eventually
 from tests.support.samples.stacks import template
+from tests.support.waiting import eventually
 
 ITEM = {"id": {"S": "kept"}}
 

@@ -9,8 +9,8 @@ from botocore.config import Config
 from botocore.exceptions import ClientError
 
 from tests.integration.stacks.driver import ITEM, StackDriver, refusal
-from tests.support.launching import eventually
 from tests.support.samples.stacks import RECOVERY, STREAM, mapping, table, template
+from tests.support.waiting import eventually
 from trizone.api.stacks import store
 from trizone.api.stacks.store import StackStore
 from trizone.router.core.catalog import RouterCatalog

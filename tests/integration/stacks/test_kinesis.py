@@ -4,8 +4,8 @@ import pytest
 
 from tests.integration.stacks.driver import ITEM
 from tests.support.fakes.kinesis import FakeKinesis
-from tests.support.launching import eventually
 from tests.support.samples.stacks import STREAM, TTL, table
+from tests.support.waiting import eventually
 from trizone import Cluster
 from trizone.router.stacks.calls import StackCalls
 

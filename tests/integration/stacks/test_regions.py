@@ -3,8 +3,8 @@
 import pytest
 
 from tests.integration.stacks.driver import ITEM, refusal
-from tests.support.launching import eventually
 from tests.support.samples.stacks import PROTECTED, RECOVERY, STREAM, TTL, global_table, table, template
+from tests.support.waiting import eventually
 from trizone import Cluster
 from trizone.__main__ import main
 

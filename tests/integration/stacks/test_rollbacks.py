@@ -10,10 +10,10 @@ import pytest
 from tests.integration.stacks.driver import StackDriver
 from tests.integration.threaded_services import ThreadedServices
 from tests.support.fakes.kinesis import FakeKinesis
-from tests.support.launching import eventually
 from tests.support.samples import access
 from tests.support.samples.stacks import RECOVERY, STREAM, TTL, mapping, scaling_policy, table, target, template, units
 from tests.support.strict import both_positions
+from tests.support.waiting import eventually
 from trizone import Cluster
 from trizone.cluster.security.credentials import KnownKey
 from trizone.dynamo.access.user import User

@@ -3,8 +3,8 @@
 import pytest
 
 from tests.integration.stacks.driver import ITEM
-from tests.support.launching import eventually
 from tests.support.samples.stacks import RECOVERY, strong_table, table
+from tests.support.waiting import eventually
 from trizone import Cluster
 
 pytestmark = pytest.mark.slow

@@ -16,7 +16,7 @@ from tests.support.handlers import (
     ids_in,
     put,
 )
-from tests.support.launching import eventually
+from tests.support.waiting import eventually
 from trizone import Cluster
 from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.faults.model import TRIGGER_KINDS

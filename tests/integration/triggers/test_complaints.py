@@ -17,7 +17,8 @@ from tests.integration.operator_tools.launcher.calls import connect
 from tests.integration.regions.calls import EAST, WEST, global_table
 from tests.integration.threaded_services import ThreadedServices, client_of
 from tests.support.invoke_server import InvokeServer, keys_of
-from tests.support.launching import eventually, is_alive, pids_of, running
+from tests.support.launching import is_alive, pids_of, running
+from tests.support.waiting import eventually
 from trizone import Cluster
 from trizone.api import mapping_options as options
 from trizone.router.triggers import invoke
@@ -75,7 +76,7 @@ class Trigger:
         members = {"StartingPosition": "TRIM_HORIZON", "EventSourceArn": arn_of(client, table), **members}
         self.uuid = self.api.create_event_source_mapping(FunctionName=self.name, **members)["UUID"]
 
-    def until(self, last):
+    def keys_until(self, last):
         return self.server.keys_until(self.name, last)
 
     def records(self):
@@ -166,7 +167,7 @@ def test_a_failing_function_shows_its_lag_and_error_and_loses_nothing(server, cl
     assert (status["LastError"], status["OwnerIsAlive"], status["RecordsHandled"]) == ("ValueError: poison", True, 0)
     assert status["LagSeconds"] > 0
     server.functions[trigger.name] = lambda _: None
-    assert trigger.until("b") == ["a", "b"]
+    assert trigger.keys_until("b") == ["a", "b"]
     eventually(lambda: (trigger.result(), trigger.status()["RecordsHandled"]) == ("OK", 2))
 
 
@@ -176,7 +177,7 @@ def test_a_missing_function_uses_up_no_attempts(server, client, table):
     eventually(lambda: len(trigger.calls()) > 2)
     assert "404: ResourceNotFoundException" in trigger.status()["LastError"]
     server.functions[trigger.name] = lambda _: None
-    assert (trigger.until("a"), trigger.failures()) == (["a"], [])
+    assert (trigger.keys_until("a"), trigger.failures()) == (["a"], [])
 
 
 def test_a_function_that_hangs_holds_up_no_other_and_times_out(server, client, table, monkeypatch):
@@ -186,7 +187,7 @@ def test_a_function_that_hangs_holds_up_no_other_and_times_out(server, client, t
         put(client, table, "a")
         eventually(hanging.calls)
         put(client, table, "b")
-        assert Trigger(server, client, table).until("b") == ["a", "b"]
+        assert Trigger(server, client, table).keys_until("b") == ["a", "b"]
         assert hanging.calls() == ["a"]
         monkeypatch.setattr(invoke, "CALL_TIMEOUT_S", 0.05)
         (failure,) = eventually(
@@ -213,10 +214,10 @@ def test_calls_go_on_without_auto_admin_and_without_a_zone(server):
         trigger.caught_up()
         site.run(site.services.auto_admin.stop())
         put(site.client, table, "b")
-        assert trigger.until("b") == ["a", "b"]
+        assert trigger.keys_until("b") == ["a", "b"]
         site.run(site.services.kill("us-east-1a-1"))
         put(site.client, table, "c")
-        assert trigger.until("c") == ["a", "b", "c"]
+        assert trigger.keys_until("c") == ["a", "b", "c"]
         assert client_of(site.services.router, "lambda").list_event_source_mappings()["EventSourceMappings"]
 
 
@@ -226,7 +227,7 @@ def test_calls_go_on_without_auto_admin_and_without_a_zone(server):
 def test_each_of_two_mappings_gets_every_record(server, client, table):
     first, second = Trigger(server, client, table, BatchSize=1), Trigger(server, client, table, name="two:$LATEST")
     put(client, table, "abcdef")
-    assert first.until("f") == second.until("f") == list("abcdef")
+    assert first.keys_until("f") == second.keys_until("f") == list("abcdef")
 
 
 def test_a_recreated_table_fires_only_its_own_mappings(server, client, table):
@@ -236,9 +237,9 @@ def test_a_recreated_table_fires_only_its_own_mappings(server, client, table):
     eventually(lambda: table not in client.list_tables()["TableNames"])
     new = Trigger(server, client, create(client, name=table))
     put(client, table, "b")
-    assert new.until("b") == ["b"]
+    assert new.keys_until("b") == ["b"]
     old.caught_up()
-    assert old.until("a") == ["a"]
+    assert old.keys_until("a") == ["a"]
 
 
 def test_a_deleted_mapping_closes_its_connections():
@@ -266,7 +267,7 @@ def test_a_restart_neither_loses_nor_replays(server, tmp_path, crash):
         client.get_waiter("table_exists").wait(TableName=table, WaiterConfig={"Delay": 0.05, "MaxAttempts": 600})
         plain, filtered = Trigger(server, client, table), Trigger(server, client, table, FilterCriteria=ONLY_KEPT)
         put(client, table, ["kept 1"])
-        filtered.until("kept 1")
+        filtered.keys_until("kept 1")
         put(client, table, ["dropped"])
         plain.caught_up()
         filtered.caught_up()
@@ -284,8 +285,8 @@ def test_a_restart_neither_loses_nor_replays(server, tmp_path, crash):
         client = connect(up.endpoint())
         lambda_at(client.meta.endpoint_url).update_event_source_mapping(UUID=filtered.uuid, Enabled=True)
         put(client, table, ["kept 2"])
-        assert plain.until("kept 2") == ["kept 1", "dropped", "waiting", "kept 2"]
-        assert filtered.until("kept 2") == ["kept 1", "waiting", "kept 2"]
+        assert plain.keys_until("kept 2") == ["kept 1", "dropped", "waiting", "kept 2"]
+        assert filtered.keys_until("kept 2") == ["kept 1", "waiting", "kept 2"]
 
 
 def kill_all(pids):
@@ -302,16 +303,16 @@ def test_starting_position_and_batch_size(server, client, table):
     put(client, table, "abcde")
     oldest = Trigger(server, client, table, BatchSize=2)
     latest = Trigger(server, client, table, StartingPosition="LATEST")
-    oldest.until("e")
+    oldest.keys_until("e")
     put(client, table, "f")
-    assert (latest.until("f"), oldest.until("f") and oldest.calls()) == (["f"], ["ab", "cd", "e", "f"])
+    assert (latest.keys_until("f"), oldest.keys_until("f") and oldest.calls()) == (["f"], ["ab", "cd", "e", "f"])
 
 
 def test_a_batching_window_waits_for_a_full_batch(server, client, table):
     trigger = Trigger(server, client, table, BatchSize=3, MaximumBatchingWindowInSeconds=300)
     eventually(lambda: trigger.status()["OwnerIsAlive"])
     put(client, table, "abcdef")
-    trigger.until("f")
+    trigger.keys_until("f")
     assert trigger.calls() == ["abc", "def"]
 
 
@@ -323,7 +324,7 @@ def test_filters_can_be_changed(server, client, table):
     eventually(lambda: not trigger.status()["Owner"])
     put(client, table, "c")
     trigger.api.update_event_source_mapping(UUID=trigger.uuid, Enabled=True, FilterCriteria={})
-    assert trigger.until("c") == ["kept", "c"]
+    assert trigger.keys_until("c") == ["kept", "c"]
 
 
 def test_a_changed_function_goes_on_from_the_checkpoint(server, client, table):
@@ -341,7 +342,7 @@ def test_retries_end_and_leave_failure_records_in_pages(server, client, table, m
     queue = {"OnFailure": {"Destination": "arn:aws:sqs:us-east-1:000000000000:dead"}}
     members = {"BatchSize": 1, "MaximumRetryAttempts": 1, "DestinationConfig": queue}
     trigger = Trigger(server, client, table, raising_on("abc"), **members)
-    assert (trigger.until("d"), "".join(trigger.calls())) == (["d"], "aabbccd")
+    assert (trigger.keys_until("d"), "".join(trigger.calls())) == (["d"], "aabbccd")
     failed = [event["Records"][0]["dynamodb"]["SequenceNumber"] for event in server.events[trigger.name][:6:2]]
     assert [each["DDBStreamBatchInfo"]["startSequenceNumber"] for each in trigger.failures()] == failed[::-1]
     assert trigger.failures()[0]["requestContext"]["approximateInvokeCount"] == 2
@@ -352,7 +353,7 @@ def test_retries_end_and_leave_failure_records_in_pages(server, client, table, m
 def test_bisecting_drops_only_the_bad_record(server, client, table):
     put(client, table, "abcd")
     trigger = Trigger(server, client, table, raising_on("c"), BisectBatchOnFunctionError=True, MaximumRetryAttempts=0)
-    assert (trigger.until("d"), trigger.calls()) == (["a", "b", "d"], ["abcd", "ab", "cd", "c", "d"])
+    assert (trigger.keys_until("d"), trigger.calls()) == (["a", "b", "d"], ["abcd", "ab", "cd", "c", "d"])
 
 
 def test_a_partial_response_repeats_from_the_failed_record(server, client, table):
@@ -434,14 +435,14 @@ def test_writes_in_another_region_fire(server):
         east, west = cluster.client(), cluster.client(region=WEST)
         trigger = Trigger(server, east, table := global_table(east, west, StreamSpecification=STREAM))
         put(west, table, "a", pk={"S": "a"})
-        assert trigger.until("a") == ["a"]
+        assert trigger.keys_until("a") == ["a"]
 
 
 def test_binary_values_are_encoded_once(server, client, table):
     every_byte = bytes(range(256))
     trigger = Trigger(server, client, table)
     put(client, table, "a", one={"B": every_byte}, nested={"L": [{"BS": [b"\xff\0"]}]})
-    trigger.until("a")
+    trigger.keys_until("a")
     (record,) = trigger.records()
     image = record["dynamodb"]["NewImage"]
     assert (b64decode(image["one"]["B"]), image["nested"]) == (every_byte, {"L": [{"BS": ["/wA="]}]})

@@ -15,7 +15,7 @@ from tests.support.handlers import (
     is_gone,
     needs_node,
 )
-from tests.support.launching import eventually
+from tests.support.waiting import eventually
 from trizone.dynamo.triggers.batches import NotCalled, Raised
 from trizone.errors import SetupError
 from trizone.testing.handlers.attachment import function_name_for

@@ -12,8 +12,8 @@ from botocore.exceptions import ClientError
 
 from tests.integration.api.streams import arn_of, create, failure, key
 from tests.integration.threaded_services import ThreadedServices, client_of
-from tests.support.launching import eventually
 from tests.support.samples.access import allow, policy
+from tests.support.waiting import eventually
 from trizone import Cluster
 from trizone.cluster.catalog import mappings as catalog_mappings
 from trizone.cluster.consumer.progress_table import ProgressTable

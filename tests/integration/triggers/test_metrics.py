@@ -3,7 +3,7 @@
 from tests.integration.api.streams import arn_of, create, key
 from tests.integration.threaded_services import ThreadedServices, client_of
 from tests.support.invoke_server import InvokeServer
-from tests.support.launching import eventually
+from tests.support.waiting import eventually
 from trizone.router.collector import RouterMetrics
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from tests.support.launching import eventually
+from tests.support.waiting import eventually
 from trizone.cluster.consumer import progress_table
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.keys import partition_hash

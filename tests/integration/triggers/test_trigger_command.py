@@ -22,8 +22,9 @@ from tests.support.handlers import (
     seen,
     trigger_run,
 )
-from tests.support.launching import eventually, finished, running
+from tests.support.launching import finished, running
 from tests.support.sources import ROOT
+from tests.support.waiting import eventually
 from trizone import Cluster
 from trizone.__main__ import main
 from trizone.cluster.consumer.remote import RemoteHost

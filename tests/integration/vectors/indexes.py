@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import uuid
 
-from tests.support.launching import eventually
+from tests.support.waiting import eventually
 
 TENANT = {"AttributeName": "tenant", "SearchSchemaElementType": "HASH"}
 

@@ -6,9 +6,10 @@ import pytest
 
 from tests.integration.backups.calls import refusal
 from tests.integration.regions.calls import add, is_joined, replicas
-from tests.integration.regions.linked import Regions, until
+from tests.integration.regions.linked import Regions
 from tests.integration.regions.strong_calls import HERE, REGIONS, THERE, THIRD, shown, updates
 from tests.integration.vectors.indexes import TENANT, await_counts, described, index, item, nearest, new_table
+from tests.support.waiting import eventually
 from trizone.cluster.features import Feature
 from trizone.replicator.membership import RegionMembership
 
@@ -32,10 +33,10 @@ def join(clients, table, *, is_strong=False):
     here, there, _ = clients
     if is_strong:
         here.update_table(TableName=table, **updates("Create", THERE, THIRD))
-        until("it is strong", lambda: shown(here, table) == ("STRONG", {THERE: "ACTIVE", THIRD: "ACTIVE"}))
+        eventually(lambda: shown(here, table) == ("STRONG", {THERE: "ACTIVE", THIRD: "ACTIVE"}), "it is strong")
         return clients
     add(here, table, THERE)
-    until("it is global", lambda: is_joined(here, table, THERE) and is_joined(there, table, HERE))
+    eventually(lambda: is_joined(here, table, THERE) and is_joined(there, table, HERE), "it is global")
     return [here, there]
 
 
@@ -127,10 +128,10 @@ def test_an_older_region_gets_no_vector_index(tmp_path, monkeypatch):
         add(here, eventual, THERE)
         here.update_table(TableName=strong, **updates("Create", THERE, THIRD))
         for table in (eventual, strong):
-            until("it has failed", lambda table=table: replicas(here, table).get(THERE) == "CREATION_FAILED")
+            eventually(lambda table=table: replicas(here, table).get(THERE) == "CREATION_FAILED", "it has failed")
             assert "vector indexes" in str(here.describe_table(TableName=table)["Table"]["Replicas"])
         join(clients, plain)
         assert there.list_tables()["TableNames"] == [plain]
         reports = regions.clusters[HERE].auto_admin._levels._reports
-        until("auto-admin has heard", lambda: reports.is_known_below(THERE, Feature.VECTOR_INDEXES))
+        eventually(lambda: reports.is_known_below(THERE, Feature.VECTOR_INDEXES), "auto-admin has heard")
         assert f"Region {THERE} runs a version without" in refusal(create, client=here, table=plain, element=index())

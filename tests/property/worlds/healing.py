@@ -166,7 +166,7 @@ class World:
                 self._live(self.nodes[node])
         self._administer()
 
-    def until(self, condition: Callable[[], bool], seconds: int) -> None:
+    def tick_until(self, condition: Callable[[], bool], seconds: int) -> None:
         """Let time pass until `condition` holds; fails after so many seconds."""
         for _ in range(seconds):
             if condition():

@@ -1,10 +1,10 @@
 """The steps that stories about imports, restores and backfills share."""
 
-import asyncio
 import json
 
 from tests.simulation.sick.stories import TABLE
 from tests.support.samples.grouped_table import table_request
+from tests.support.waiting import until
 from trizone.cluster.catalog.jobs import JOBS
 
 COUNT = 60
@@ -40,8 +40,11 @@ async def fill(ward):
 async def back_up(ward):
     created = await call(ward, "CreateBackup", {"TableName": TABLE, "BackupName": "one"})
     backup = {"BackupArn": created["BackupDetails"]["BackupArn"]}
-    while "AVAILABLE" not in str(await call(ward, "DescribeBackup", backup)):  # noqa: ASYNC110
-        await asyncio.sleep(0.1)
+
+    async def is_available():
+        return "AVAILABLE" in str(await call(ward, "DescribeBackup", backup))
+
+    assert await until(is_available, 300, step=0.1)
     return backup
 
 

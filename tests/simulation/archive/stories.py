@@ -115,7 +115,7 @@ async def parted(fork, state):
         await asyncio.sleep(2)
         disk = Disk(fork.world.store, state)
         await fork.start()
-        await fork.until(lambda: "waits for free space" in problems(fork), "wait")
+        await fork.expect(lambda: "waits for free space" in problems(fork), "wait")
         await other.write()
         await asyncio.sleep(2)
         yield other, disk

@@ -19,6 +19,7 @@ from tests.simulation.scenarios.scenario import started
 from tests.support.simulated.machine import SeededRandom, SimulatedClock
 from tests.support.simulated.objects import MemoryObjectStore
 from tests.support.simulated.virtual_loop import run_virtual
+from tests.support.waiting import until
 from trizone.autoadmin.archive.claim import FolderClaim
 from trizone.autoadmin.archive.writer import TableWriter
 from trizone.autoadmin.catalog.changes import Catalog, Counters, first_change
@@ -70,9 +71,6 @@ class World:
         stores = [hosted.store for node in self.cluster.nodes for hosted in node.hosted_all()]
         return sum(len(list(store.rows(layout.CHANGE, layout.prefix_end(layout.CHANGE)))) for store in stores)
 
-    async def until(self, condition):
-        assert await self.cluster.until(condition, 30, step=0.1)
-
     async def call(self, operation, **body):
         reply = await self.client.call(operation, body)
         return reply.error or next(iter(reply.body.values()), None)
@@ -101,7 +99,9 @@ class World:
             shown = await self.call("RestoreTableToPointInTime", **members)
         if isinstance(shown, str):
             return shown
-        await self.until(lambda: not any(job.running for job in JOBS.all(self.admin.topology.records).values()))
+        assert await until(
+            lambda: not any(job.running for job in JOBS.all(self.admin.topology.records).values()), step=0.1
+        )
         reply = await self.client.call("Scan", {"TableName": "copy", "ConsistentRead": True})
         await self.call("DeleteTable", TableName="copy")
         return reply.error or "".join(sorted(item["id"]["S"] for item in reply.body["Items"]))
@@ -117,7 +117,7 @@ class World:
     async def split(self):
         partition = self.admin.topology.partitions_of(self.admin.topology.table_named(TABLE).id)[0]
         await order_split(self.cluster, f"split-{partition.id}", partition.table, partition.id, b"")
-        await self.until(lambda: self.admin.topology.partition(partition.id).children)
+        assert await until(lambda: self.admin.topology.partition(partition.id).children, step=0.1)
         return partition
 
 
@@ -153,8 +153,8 @@ def test_an_outage_with_two_splits_delays_no_write_and_loses_nothing():
         world.store.available = True
         assert await world.restored(during) == "abcdefgh"
         assert await world.call("ListBackups") == []
-        await world.until(
-            lambda: not world.change_rows() and not world.admin.topology.sealed_partitions_of(parent.table)
+        assert await until(
+            lambda: not world.change_rows() and not world.admin.topology.sealed_partitions_of(parent.table), step=0.1
         )
 
     run(story)
@@ -175,14 +175,14 @@ def test_a_sealed_partition_stays_until_the_archive_has_recorded_its_children(mo
         with monkeypatch.context() as patched:
             patched.setattr("trizone.autoadmin.splits.service.with_seals", lambda *_: None)
             await order_split(world.cluster, "split", parent.table, parent.id, b"")
-            await world.until(sealed_at)
+            assert await until(sealed_at, step=0.1)
             await world.recover()  # saves the cursors
             assert world.admin.archive._table_archiver(1)._writer.spare.cursors[parent.id].position >= sealed_at()
             world.store.available = False
         await asyncio.sleep(60)
         world.store.available = True
         assert await world.restored(before) == "ab"
-        await world.until(lambda: not world.admin.topology.sealed_partitions_of(parent.table))
+        assert await until(lambda: not world.admin.topology.sealed_partitions_of(parent.table), step=0.1)
 
     run(story)
 
@@ -196,8 +196,8 @@ def test_a_long_outage_costs_the_window_and_neither_the_disk_nor_a_backup():
         await world.split()
         small = world.change_rows()
         await world.put("bcdefgh", size=21_000)
-        await world.until(lambda: world.change_rows() > small)
-        await world.until(lambda: world.change_rows() <= small)
+        assert await until(lambda: world.change_rows() > small, step=0.1)
+        assert await until(lambda: world.change_rows() <= small, step=0.1)
         world.store.available = True
         assert await world.restored(await world.moment()) == "abcdefgh"
         assert await world.restored(before) == "InvalidRestoreTimeException"
@@ -230,7 +230,7 @@ def test_objects_that_no_window_or_backup_needs_are_deleted():
         await asyncio.sleep(5)
         assert (await world.call("ListBackups", BackupType="ALL"), bool(world.objects())) == ([], True)
         world.clock.skew += DAY_S
-        await world.until(lambda: all(key.count("/") < 4 for key in world.store.objects))
+        assert await until(lambda: all(key.count("/") < 4 for key in world.store.objects), step=0.1)
 
     run(story)
 
@@ -246,9 +246,9 @@ def test_an_idle_table_writes_nothing_and_a_finished_backup_keeps_no_changes():
         assert (await world.recover())["EarliestRestorableDateTime"] > before
         await world.recover(enabled=False)
         await world.back_up()
-        await world.until(lambda: not world.admin.topology.table_named(TABLE).archived)
+        assert await until(lambda: not world.admin.topology.table_named(TABLE).archived, step=0.1)
         await world.put("abcdef")
-        await world.until(lambda: not world.change_rows())
+        assert await until(lambda: not world.change_rows(), step=0.1)
 
     run(story)
 
@@ -264,7 +264,7 @@ def test_the_scrub_finds_damage_and_a_new_snapshot_makes_the_present_restorable(
         (job,) = JOBS.all(world.admin.topology.records).values()
         assert job.note.startswith("ArchiveDamaged")
         world.clock.skew += 8 * DAY_S
-        await world.until(lambda: world.admin.archive.status().damaged == 1)
+        assert await until(lambda: world.admin.archive.status().damaged == 1, step=0.1)
         assert await world.restored(await world.moment()) == "abc"
 
     run(story)
@@ -277,7 +277,9 @@ def test_a_new_leader_does_not_take_an_empty_mount_point_for_the_archive():
         mounted, world.store.objects = world.store.objects, {}
         await world.cluster.auto_admin.crash()
         await world.put("b")
-        await world.until(lambda: world.cluster.auto_admin.up and "marker" in str(world.admin.archive.status()))
+        assert await until(
+            lambda: world.cluster.auto_admin.up and "marker" in str(world.admin.archive.status()), step=0.1
+        )
         world.store.objects = mounted
         assert [await world.restored(before), await world.restored(await world.moment())] == ["a", "ab"]
 
@@ -325,7 +327,7 @@ def test_a_disk_that_is_short_of_space_gives_up_a_backlog_below_the_limit(monkey
         await asyncio.sleep(5)
         assert world.change_rows() == 9
         world.cluster.nodes[0].node.space.treat_as_full = True
-        await world.until(lambda: not world.change_rows())
+        assert await until(lambda: not world.change_rows(), step=0.1)
 
     run(story)
 
@@ -420,7 +422,7 @@ def test_merged_runs_keep_the_order_of_an_items_changes(monkeypatch, merge_reord
             await world.put(new)
             await world.call("DeleteItem", TableName=TABLE, Key={"id": {"S": old}})
             times.append(await world.moment())
-        await world.until(lambda: len(world.objects()) <= 3)
+        assert await until(lambda: len(world.objects()) <= 3, step=0.1)
         found = [await world.restored(times[at]) for at in (3, 8)]
         assert (found != ["d", "i"]) == merge_reorders, found
 
@@ -488,9 +490,9 @@ def test_deleting_a_backup_frees_space_in_a_full_archive():
         await world.recover()
         world.store.put = put
         await world.put("c")
-        await world.until(lambda: "full" in str(world.admin.archive.status()))
+        assert await until(lambda: "full" in str(world.admin.archive.status()), step=0.1)
         await world.call("DeleteBackup", BackupArn=backup)
-        await world.until(lambda: not world.admin.archive.status().problems)
+        assert await until(lambda: not world.admin.archive.status().problems, step=0.1)
         assert await world.restored(await world.moment()) == "abc"
 
     run(story)

@@ -156,7 +156,7 @@ def test_damage_to_a_shared_snapshot_is_reported_and_spares_the_next_backup(find
         name = damage_first_run(objects)
         if finder != "backup":
             assert name in await restored(copy, *copy.backups.values())
-            await copy.until(lambda: name in problems(copy), "report the damage")
+            await copy.expect(lambda: name in problems(copy), "report the damage")
             await copy.note_moment()
             await copy.note_moment()
             latest = {"SourceTableName": TABLE, "UseLatestRestorableTime": True}

@@ -37,7 +37,7 @@ async def set_locked(copy, *, locked):
         return copy.topology.table_named(TABLE)
 
     copy.cluster.keys.disabled = {table().encryption.master} if locked else set()
-    await copy.until(lambda: bool(table().key_refusal) == locked, "notice the key")
+    await copy.expect(lambda: bool(table().key_refusal) == locked, "notice the key")
 
 
 async def refusal(copy, arn):
@@ -65,13 +65,13 @@ async def encrypt(copy):
     await copy.stop()
     copy.cluster.keys.configured = True
     await copy.start()
-    await copy.until(lambda: copy.topology.table_named(TABLE).encryption, "encrypt")
+    await copy.expect(lambda: copy.topology.table_named(TABLE).encryption, "encrypt")
 
 
 async def only_backup(copy):
     """Its items, once it is finished."""
     (key,) = BACKUPS.all(copy.topology.records)
-    await copy.until(lambda: BACKUPS.get(copy.topology.records, key).available, "finish the backup")
+    await copy.expect(lambda: BACKUPS.get(copy.topology.records, key).available, "finish the backup")
     return await restored(copy, [f"arn:aws:dynamodb:us-east-1:000000000000:table/{key}"])
 
 
@@ -114,7 +114,7 @@ def test_a_locked_table_loses_no_history_and_holds_up_no_other():
         copy.world.store.available = True
         await copy.stop()
         copy.cluster.start()
-        await copy.until(lambda: copy.cluster.routers[0].ready, "start")
+        await copy.expect(lambda: copy.cluster.routers[0].ready, "start")
         copy.world.clock.skew += 8 * DAY_S  # a scrub is due
         await copy.call("CreateTable", **table_request("other"))
         await copy.call("CreateBackup", TableName="other", BackupName="other")
@@ -165,7 +165,7 @@ def test_plain_objects_stay_readable_and_are_reported_until_they_are_gone():
             assert (list(status(copy).plain_tables), bool(plain_objects(objects))) == ([TABLE], True)
             copy.world.clock.skew += days * DAY_S
             await asyncio.sleep(5)
-        await copy.until(lambda: not status(copy).plain_tables, "lose its plain objects")
+        await copy.expect(lambda: not status(copy).plain_tables, "lose its plain objects")
         assert not plain_objects(objects)
         assert await restored(copy, new) == new[2]
 
@@ -177,7 +177,7 @@ def test_a_backup_takes_the_key_that_its_table_gets_during_the_read_back(monkeyp
         await copy.call("UpdateTable", TableName=TABLE, SSESpecification=under(FIRST))
         reads = stall(monkeypatch, BackupKeeper, "_read")
         await copy.call("CreateBackup", TableName=TABLE, BackupName="mine")
-        await copy.until(lambda: reads, "read the backup")
+        await copy.expect(lambda: reads, "read the backup")
         await copy.call("UpdateTable", TableName=TABLE, SSESpecification=under(SECOND))
         copy.cluster.keys.disabled = {FIRST}
         monkeypatch.undo()

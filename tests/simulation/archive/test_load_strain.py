@@ -12,6 +12,7 @@ from tests.simulation.checkers.global_indexes import unfinished_indexes, wrong_i
 from tests.simulation.scenarios.loads import small_blocks
 from tests.simulation.sick.stories import TABLE, run
 from tests.support.samples.grouped_table import index_request
+from tests.support.waiting import until
 from trizone.cluster.blocks.loader import BlockLoader
 from trizone.storagenode.feeds.block_fill import STAGES, BlockFill
 from trizone.storagenode.feeds.propagation import IndexSender
@@ -45,7 +46,7 @@ def replicas(ward):
 
 
 async def await_jobs(ward):
-    assert await ward.cluster.until(lambda: not running_jobs(ward) and not any(unfinished_indexes(ward.cluster)), 60)
+    assert await until(lambda: not running_jobs(ward) and not any(unfinished_indexes(ward.cluster)), 60)
 
 
 async def start_indexed_copy(ward, kind):
@@ -102,7 +103,7 @@ def test_deleting_the_table_cancels_its_import(step):
     async def story(ward):
         with delayed(*step, 2) as begun:
             await start_import(ward)
-            assert await ward.cluster.until(lambda: begun, 10)
+            assert await until(lambda: begun, 10)
             await call(ward, "DeleteTable", {"TableName": "copy"})
             await await_jobs(ward)
         assert [job.state for job in jobs(ward) if job.kind == "import"] == ["CANCELLED"]
@@ -117,7 +118,7 @@ def test_a_backfill_whose_target_is_deleted_holds_up_no_compaction(deleted, step
         await fill(ward)
         with delayed(BlockLoader, step, 2) as begun:
             await call(ward, "UpdateTable", index_request(TABLE, "copy"))
-            assert await ward.cluster.until(lambda: begun, 10)
+            assert await until(lambda: begun, 10)
             sources = [hosted for hosted in replicas(ward) if hosted.unverified_copies]
             if deleted == "index":
                 updates = [{"Delete": {"IndexName": "copy"}}]
@@ -157,7 +158,7 @@ def test_a_job_names_the_index_that_it_waits_for():
 
         with stalled_indexes_of_the_copy():
             await start_import(ward, indexed=True)
-            assert await ward.cluster.until(lambda: notes() == ["waiting for the index groups"], 15)
+            assert await until(lambda: notes() == ["waiting for the index groups"], 15)
         await await_jobs(ward)
         assert notes() == [""]
 
@@ -169,10 +170,10 @@ def test_a_backfill_whose_index_lags_holds_up_no_compaction():
         await fill(ward)
         with delayed(BlockLoader, "_send", 1) as begun, patch.object(IndexSender, "send"):
             await call(ward, "UpdateTable", index_request(TABLE, "copy"))
-            assert await ward.cluster.until(lambda: begun, 10)
+            assert await until(lambda: begun, 10)
             (source,) = [hosted for hosted in replicas(ward) if hosted.unverified_copies]
             await call(ward, "PutItem", {"TableName": TABLE, "Item": {"id": {"S": "new"}, "group": {"S": "g"}}})
-            assert await ward.cluster.until(lambda: not source.unverified_copies, 10)
+            assert await until(lambda: not source.unverified_copies, 10)
             assert any(unfinished_indexes(ward.cluster))
         await await_jobs(ward)
         assert not any(wrong_indexes(ward.cluster))

@@ -14,6 +14,7 @@ from tests.simulation.scenarios.loads import draw_loads, run_loads, small_blocks
 from tests.simulation.sick.stories import TABLE, run
 from tests.support.samples.grouped_table import index_request
 from tests.support.tiers import tiered
+from tests.support.waiting import until
 from trizone.cluster.blocks.loader import BlockLoader
 from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.integrity.verification import Verification
@@ -46,7 +47,7 @@ async def load(ward, kind):
         await call(ward, "RestoreTableFromBackup", {**await back_up(ward), "TargetTableName": "copy"})
     else:
         await start_import(ward)
-    assert await ward.cluster.until(lambda: not running_jobs(ward) and not any(unfinished_indexes(ward.cluster)), 30)
+    assert await until(lambda: not running_jobs(ward) and not any(unfinished_indexes(ward.cluster)), 30)
     return {"TableName": TABLE, "IndexName": "copy"} if kind == "index" else {"TableName": "copy"}
 
 
@@ -118,7 +119,7 @@ def test_a_backup_verifies_each_store_once():
 def test_a_load_finishes_while_a_disk_is_slow(kind, sync_s):
     async def story(ward):
         async with slow_disk(sync_s, ward.cluster, busiest(ward.cluster.nodes)):
-            assert await ward.cluster.until(ward.impaired, 30)
+            assert await until(ward.impaired, 30)
             assert (await call(ward, "Scan", await load(ward, kind)))["Count"] == COUNT
 
     with small_blocks():

@@ -61,7 +61,7 @@ def test_a_full_disk_frees_what_a_fork_needs_only_after_it_has_copied(monkeypatc
             await other.write()
             await fork.write()
             disk.state = "ample"
-            await other.until(lambda: not deleted_backups(other), "free the space")
+            await other.expect(lambda: not deleted_backups(other), "free the space")
             await assert_restorable(fork)
             assert (PINNED in problems(other), pins(objects)) == (False, set())
 
@@ -80,7 +80,7 @@ def test_a_pin_lasts_while_its_fork_runs_and_one_grace_period_more():
             await pass_time(fork, 0.9 * DAY_S)
             assert deleted_backups(other)
             await pass_time(fork, 0.2 * DAY_S)
-            await other.until(lambda: not deleted_backups(other), "free the space")
+            await other.expect(lambda: not deleted_backups(other), "free the space")
 
     run(story)
 
@@ -114,7 +114,7 @@ def test_a_fork_of_a_fork_pins_both_parents():
                 await asyncio.sleep(2)
                 await fork.stop()
                 await second.start()
-                await second.until(lambda: len(second.root.lineage) == 3, "fork")
+                await second.expect(lambda: len(second.root.lineage) == 3, "fork")
                 for _ in range(3):
                     await pass_time(fork, 0.6 * DAY_S)
                 await assert_restorable(second)
@@ -131,8 +131,8 @@ def test_a_backup_that_is_lost_already_pins_nothing():
         async with parted(fork, "tight") as (other, disk):
             del objects[max(deleted_backups(other))]
             disk.state = "ample"
-            await fork.until(lambda: "cannot be restored" in problems(fork), "miss the backup")
-            await fork.until(lambda: not pins(objects), "remove its pin")
+            await fork.expect(lambda: "cannot be restored" in problems(fork), "miss the backup")
+            await fork.expect(lambda: not pins(objects), "remove its pin")
 
     run(story)
 
@@ -154,7 +154,7 @@ def test_a_pin_keeps_merged_changes_until_the_operator_deletes_it():
         assert small - {folder_of(copy).data + run.name for run in (await folder_of(copy).manifest()).runs}
         assert small <= objects.keys()
         del objects[pin]
-        await copy.until(lambda: not small <= objects.keys(), "free the space")
+        await copy.expect(lambda: not small <= objects.keys(), "free the space")
 
     run(story)
 
@@ -168,7 +168,7 @@ def test_a_fork_that_gives_up_what_it_inherits_stops_waiting_for_space():
             await asyncio.sleep(3)
             assert pins(objects)
             await fork.end_recovery()
-            await fork.until(lambda: not pins(objects), "remove its pin")
+            await fork.expect(lambda: not pins(objects), "remove its pin")
 
     run(story)
 
@@ -187,12 +187,12 @@ def test_a_restore_from_the_former_folder_keeps_the_pin(monkeypatch):
             restoring = asyncio.create_task(fork.restored("RestoreTableFromBackup", BackupArn=arn))
             await pass_time(fork, 61)
             disk.state = "ample"
-            await fork.until(lambda: "Tables that still need" not in problems(fork), "copy")
+            await fork.expect(lambda: "Tables that still need" not in problems(fork), "copy")
             await asyncio.sleep(15)
             assert "may still need" in problems(fork)
             copied.set()
             assert await restoring == items
-            await fork.until(lambda: not pins(objects), "remove its pin")
+            await fork.expect(lambda: not pins(objects), "remove its pin")
 
     run(story)
 
@@ -217,10 +217,10 @@ def test_a_fork_lets_go_of_its_parent_only_when_its_own_folder_is_whole(sign):
         watch(fork.world.store, "get", slowly)
         await fork.start()
         if sign == "pin":
-            await fork.until(lambda: pins(objects), "pin")
-            await fork.until(lambda: not pins(objects), "remove its pin")
+            await fork.expect(lambda: pins(objects), "pin")
+            await fork.expect(lambda: not pins(objects), "remove its pin")
         else:
-            await fork.until(lambda: "has forked" in (text := problems(fork)) and "still need" not in text, "copy")
+            await fork.expect(lambda: "has forked" in (text := problems(fork)) and "still need" not in text, "copy")
         alone = MemoryObjectStore()
         alone.objects = {key: data for key, data in objects.items() if fork.root.name in key}
         latest = await read_latest(alone, fork.root.name)
@@ -236,7 +236,7 @@ def test_a_fork_that_cannot_copy_its_catalog_keeps_its_pin_while_it_has_backups(
         async with parted(fork, "tight") as (_, disk):
             refuse(fork.world.store, "put", "catalogs/")
             disk.state = "ample"
-            await fork.until(lambda: "may still need" in problems(fork), "copy")
+            await fork.expect(lambda: "may still need" in problems(fork), "copy")
             for _ in range(3):
                 await pass_time(fork, 0.6 * DAY_S)
             latest = await read_latest(fork.world.store, fork.root.name)
@@ -244,7 +244,7 @@ def test_a_fork_that_cannot_copy_its_catalog_keeps_its_pin_while_it_has_backups(
                 assert await archived_items(fork.world.store, latest.backups[key].source) == items
             while fork.backups:
                 await fork.delete_backup()
-            await fork.until(lambda: not pins(objects), "remove its pin")
+            await fork.expect(lambda: not pins(objects), "remove its pin")
 
     run(story)
 
@@ -267,11 +267,11 @@ def test_a_fork_needs_its_parent_until_an_inherited_system_backup_is_finished(mo
         finally:
             await other.cluster.close()
         await fork.start()
-        await fork.until(lambda: "has forked" in problems(fork), "fork")
+        await fork.expect(lambda: "has forked" in problems(fork), "fork")
         await asyncio.sleep(10)
         assert ("still need" in problems(fork), bool(pins(objects))) == (True, True)
         is_readable = True
-        await fork.until(lambda: "still need" not in problems(fork), "finish the backup")
+        await fork.expect(lambda: "still need" not in problems(fork), "finish the backup")
 
     is_readable, read = False, BackupKeeper._read
     monkeypatch.setattr(BackupKeeper, "_read", read_later)
@@ -287,10 +287,10 @@ def test_a_fork_of_a_fork_restores_what_only_the_middle_history_still_has():
                 await fork.start()
                 await pass_time(fork, 61)
                 disk.state = "ample"
-                await other.until(lambda: not deleted_backups(other), "free the space")
+                await other.expect(lambda: not deleted_backups(other), "free the space")
                 disk.state = "tight"
                 await second.start()
-                await second.until(lambda: "waits for free space" in problems(second), "wait")
+                await second.expect(lambda: "waits for free space" in problems(second), "wait")
                 await assert_restorable(second)
             finally:
                 await second.cluster.close()
@@ -318,9 +318,9 @@ def test_pins_that_cannot_be_deleted_do_not_pile_up_and_end_after_the_copy():
             await assert_restorable(fork)
             assert len(pins(objects)) == 4
             disk.state = "ample"
-            await fork.until(lambda: "still need" not in problems(fork), "copy")
+            await fork.expect(lambda: "still need" not in problems(fork), "copy")
             await pass_time(fork, 1.1 * DAY_S)
-            await other.until(lambda: not deleted_backups(other), "free the space")
+            await other.expect(lambda: not deleted_backups(other), "free the space")
             assert (len(pins(objects)), "Permission denied" in problems(fork)) == (4, True)
 
     run(story)
@@ -333,12 +333,12 @@ def test_a_new_leader_that_cannot_copy_the_catalog_pins_only_if_a_stored_copy_na
         async with parted(fork, "tight") as (_, disk):
             disk.state = "ample"
             if was_copied:
-                await fork.until(lambda: not pins(objects), "remove its pin")
+                await fork.expect(lambda: not pins(objects), "remove its pin")
             refuse(fork.world.store, "put", part)
-            await fork.until(lambda: "Tables that still need" not in problems(fork), "copy")
+            await fork.expect(lambda: "Tables that still need" not in problems(fork), "copy")
             await asyncio.sleep(4)
             await fork.fail_over()
-            await fork.until(lambda: "Permission denied" in problems(fork), "try to copy the catalog")
+            await fork.expect(lambda: "Permission denied" in problems(fork), "try to copy the catalog")
             await asyncio.sleep(10)
             assert (not pins(objects), "still need" not in problems(fork)) == (was_copied, was_copied)
 
@@ -367,7 +367,7 @@ def test_an_inherited_system_backup_without_its_tables_manifest_ends_its_pin(mon
             if parent_has == "a damaged backup":
                 objects |= {key: data[:-1] for key, data in objects.items() if "/data/" in key}
             await fork.start()
-            await fork.until(lambda: "has forked" in problems(fork), "fork")
+            await fork.expect(lambda: "has forked" in problems(fork), "fork")
             await asyncio.sleep(10)
             assert (pins(objects), "cannot be finished" in problems(fork)) == (set(), parent_has != "the backup")
             is_readable, is_intact = True, parent_has != "a damaged backup"

@@ -13,6 +13,7 @@ from tests.simulation.scenarios.histories import TABLE
 from tests.support.builders.router import request_context
 from tests.support.encrypted_tables import under
 from tests.support.simulated.machine import SeededRandom
+from tests.support.waiting import until
 from trizone.autoadmin.archive import stack_archiver
 from trizone.cluster.archive.catalog_copy import read_latest
 from trizone.cluster.features import Feature
@@ -38,12 +39,11 @@ async def store_stacks(copy, **bodies):
 
 
 async def await_latest(copy, *stacks, lacks_stacks=False):
-    async with asyncio.timeout(60):
-        while True:
-            latest = await read_latest(copy.world.store, copy.root.name)
-            if (latest.stacks, latest.lacks_stacks) == (stacks, lacks_stacks):
-                return
-            await asyncio.sleep(0.2)
+    async def has_them():
+        latest = await read_latest(copy.world.store, copy.root.name)
+        return (latest.stacks, latest.lacks_stacks) == (stacks, lacks_stacks)
+
+    assert await until(has_them, 60, step=0.2)
 
 
 def refuse_stack(copy, name):

@@ -77,7 +77,7 @@ def test_a_fork_on_a_full_disk_keeps_its_backups(disk):
                 await original.note_moment()
                 assert not context_of(original).is_short_of_space
                 is_full = False
-            await original.until(lambda: "still need" not in problems(original), "copy")
+            await original.expect(lambda: "still need" not in problems(original), "copy")
         finally:
             await copy.cluster.close()
         alone = MemoryObjectStore()
@@ -213,7 +213,7 @@ def test_a_rollback_to_a_running_cluster_spares_the_discarded_latest_state():
         before = [objects[key] for key in latest_keys(root)]
         try:
             await copy.start()
-            await copy.until(lambda: copy.root.name != root, "fork")
+            await copy.expect(lambda: copy.root.name != root, "fork")
             await asyncio.sleep(2)
         finally:
             await copy.cluster.close()
@@ -387,7 +387,7 @@ def test_a_table_that_pauses_briefly_is_not_polled_like_an_idle_one(monkeypatch)
             uploads.clear()
             began = now()
             await copy.write()
-            await copy.until(lambda: uploads, "upload")
+            await copy.expect(lambda: uploads, "upload")
             took = now() - began
             await asyncio.sleep(3)
         assert took < 3

@@ -12,6 +12,7 @@ from tests.simulation.harness.client import SimulatedClient
 from tests.simulation.harness.cluster import SimulatedCluster
 from tests.support.simulated.virtual_loop import run_virtual
 from tests.support.tiers import tiered
+from tests.support.waiting import until
 from trizone.cluster.catalog.jobs import JOBS
 from trizone.router.jobs.runner import TAKEOVER_S
 
@@ -51,9 +52,6 @@ class World:
         self.bucket.objects = {f"in/{at:03}": b"\n".join(LINES[at : at + 20]) for at in range(0, COUNT, 20)}
         self.bucket.delay_s = 0.2
 
-    async def until(self, condition, seconds=60):
-        assert await self.cluster.until(condition, seconds, step=0.05)
-
     async def call(self, operation, **body):
         """The description in the response, the whole response, or the error's type."""
         reply = await self.client.call(operation, body)
@@ -74,7 +72,7 @@ class World:
             names = [job.owner.partition("/")[0] for job in jobs if job.running and 0.1 < job.fraction < 0.9]
             return [router for router in self.cluster.routers if router.name in names]
 
-        await self.until(owners)
+        assert await until(owners, 60, step=0.05)
         return owners()[0]
 
     async def items(self):
@@ -93,7 +91,7 @@ class World:
         self.bucket.available = True
         cluster.network.mend()
         cluster.start()
-        await self.until(lambda: all(router.ready for router in cluster.routers))
+        assert await until(lambda: all(router.ready for router in cluster.routers), 60, step=0.05)
 
 
 def run(story, seed=1, auto_admins=1):
@@ -102,8 +100,8 @@ def run(story, seed=1, auto_admins=1):
         cluster = world.cluster
         try:
             cluster.start()
-            await world.until(lambda: (admin := cluster.auto_admin.service) and admin.live_nodes == 3)
-            await world.until(lambda: all(router.ready for router in cluster.routers))
+            assert await until(lambda: (admin := cluster.auto_admin.service) and admin.live_nodes == 3, 60, step=0.05)
+            assert await until(lambda: all(router.ready for router in cluster.routers), 60, step=0.05)
             await story(world)
         finally:
             await cluster.close()

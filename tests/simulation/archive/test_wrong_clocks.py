@@ -89,7 +89,7 @@ async def start_export(copy, **times):
 async def exported(copy, **times):
     bucket = copy.cluster.storage.buckets["bucket"] = MemoryObjectStore()
     assert "ExportDescription" in await start_export(copy, **times)
-    await copy.until(lambda: not any(job.running for job in JOBS.all(copy.topology.records).values()), "export")
+    await copy.expect(lambda: not any(job.running for job in JOBS.all(copy.topology.records).values()), "export")
     files = [gzip.decompress(data) for key, data in bucket.objects.items() if key.endswith(".gz")]
     return [orjson.loads(line) for data in files for line in data.splitlines()]
 
@@ -186,7 +186,7 @@ async def older_release_stored_the_future(copy, _):
     check_names_period(await from_outside(copy, during[0]), during[0])
     admin._settings = replace(admin._settings, feature_level_max=-1)
     await start_with(admin, 0)
-    await copy.until(lambda: copy.topology.enabled(Feature.AGREED_TIME), "finish the upgrade")
+    await copy.expect(lambda: copy.topology.enabled(Feature.AGREED_TIME), "finish the upgrade")
     await asyncio.sleep(2)
     await check_exact(copy, before, await moment(copy))
     await check_refused(copy, during)
@@ -270,7 +270,7 @@ async def deletions_wait_for_agreement(copy, objects):
         await asyncio.sleep(1.5)
         assert exists()
         clocks[0].skew -= HOUR_S
-        await copy.until(lambda: not exists(), "delete what has expired")
+        await copy.expect(lambda: not exists(), "delete what has expired")
 
     await check_exact(copy, await first_moment(copy))
     await advance_to(true_time() + 6 * DAY_S)

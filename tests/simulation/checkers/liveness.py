@@ -18,6 +18,7 @@ from typing import Any, Final
 from tests.simulation.checkers.replicas import all_served, describe, topology_of
 from tests.simulation.harness.client import SimulatedClient
 from tests.simulation.harness.cluster import RouterMember, SimulatedCluster
+from tests.support.waiting import until
 from trizone.cluster.key_range import KeyRange
 from trizone.dynamo.keys import row_key
 from trizone.dynamo.table import Table
@@ -57,7 +58,7 @@ async def liveness_violations(cluster: SimulatedCluster, bounds: Bounds = Bounds
 
     await asyncio.sleep(bounds.grace_s)
     found = []
-    if not await cluster.until(serves, bounds.recovery_s, step=0.1):
+    if not await until(serves, bounds.recovery_s, step=0.1):
         found.append(f"recovery: not every partition and router serves after {bounds.recovery_s:g} s")
     found += await _Probes(cluster, bounds).run()
     return [*found, describe(cluster)] if found else []

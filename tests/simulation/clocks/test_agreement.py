@@ -11,6 +11,7 @@ from tests.simulation.mutants import agreed_time as mutants
 from tests.simulation.scenarios.clocks import DAY_S
 from tests.simulation.workloads.ageing import ATTRIBUTE, STREAM, key_of
 from tests.support.simulated.machine import SimulatedClock, true_time
+from tests.support.waiting import until
 from trizone.cluster.net.transport import TransportError
 from trizone.cluster.runtime.clock import Trust
 from trizone.cluster.timekeeping.keeper import METHOD
@@ -115,7 +116,7 @@ async def a_leader_wakes_up_with_a_wrong_hardware_clock(region):
 async def deletions_wait_while_two_zones_differ(region):
     await region.nodes[0].crash()
     region.nodes[1].clock.skew = -DAY_S
-    await region.regions.until(lambda: all(node.agreed_clock.trust() is Trust.HELD for node in region.nodes[1:]))
+    assert await until(lambda: all(node.agreed_clock.trust() is Trust.HELD for node in region.nodes[1:]), step=0.05)
     await region.put("brief", 1)
     trimmed = region.trimmed()
     await asyncio.sleep(RETENTION_S + 2)
@@ -123,7 +124,7 @@ async def deletions_wait_while_two_zones_differ(region):
     assert region.trimmed() == trimmed, "trimmed"
     await region.check_next_stamp()
     region.nodes[0].start()
-    await region.regions.until(lambda: region.trimmed() > trimmed)
+    assert await until(lambda: region.trimmed() > trimmed, step=0.05)
     await asyncio.sleep(2)
     assert await region.names() == {"lasting", "next"}
 

@@ -3,16 +3,16 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from typing import Any
 
 from tests.simulation.harness.client import SimulatedClient
 from tests.simulation.harness.cluster import AutoAdminMember, NodeMember, SimulatedCluster
 from tests.simulation.harness.shape import Shape
+from tests.support.waiting import until
 from trizone.cluster.catalog.topology import Topology
 from trizone.dynamo.table import Table
 
-TIMEOUT_S = 60.0
 PAUSE = 0.2
 
 
@@ -27,12 +27,9 @@ class AutoAdmins:
         self.stop = False
         self._number = 0
 
-    async def until(self, condition: Callable[[], bool]) -> None:
-        assert await self.cluster.until(condition, TIMEOUT_S)
-
     async def start(self) -> None:
         self.cluster.start()
-        await self.until(lambda: all(router.ready for router in self.cluster.routers))
+        assert await until(lambda: all(router.ready for router in self.cluster.routers), 60)
         await self.settled()
 
     def leader(self) -> AutoAdminMember | None:
@@ -52,7 +49,7 @@ class AutoAdmins:
                 for service in ups
             )
 
-        await self.until(done)
+        assert await until(done, 60)
 
     async def create(self) -> str | None:
         """Ask for a new table; its name if that was acknowledged."""
@@ -105,7 +102,7 @@ class AutoAdmins:
             def same(node: NodeMember = node) -> bool:
                 return node.node is not None and _contents(node.node.topology) == _contents(self.topology)
 
-            await self.until(same)
+            assert await until(same, 60)
         for member in self.cluster.auto_admins:
             assert member.service is not None
             assert _contents(member.service.topology) == _contents(self.topology)

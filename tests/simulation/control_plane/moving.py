@@ -13,6 +13,7 @@ from tests.simulation.harness.cluster import CLUSTER_ID
 from tests.simulation.harness.noticed import noticed_errors
 from tests.simulation.harness.snapshot_cluster import SnapshotCluster, folder_for
 from tests.support.simulated.virtual_loop import run_virtual
+from tests.support.waiting import until
 from trizone.cluster.wire import admin_pb2
 from trizone.storagenode.replicas.hosted import HostedReplica
 
@@ -43,7 +44,7 @@ class MovingCluster(SnapshotCluster):
 
     async def moved(self, name: str) -> None:
         """Wait until the node holds nothing any more and everything else is as it should be."""
-        done = await self.cluster.until(lambda: not self.hosted(name), MOVE_SECONDS)
+        done = await until(lambda: not self.node(name).hosted_all(), MOVE_SECONDS)
         assert done, self.told()
         await self.settle()
 
@@ -57,7 +58,7 @@ class MovingCluster(SnapshotCluster):
         """Who holds what, for a failure's text."""
         lines = []
         for member in self.cluster.nodes:
-            for hosted in self.hosted(member.name):
+            for hosted in member.hosted_all():
                 replica = hosted.replica
                 lines.append(
                     f"{member.name}: {hosted.partition_id} {replica.replica} {replica.role} {replica.membership}"
@@ -86,7 +87,7 @@ def run(
 
 def log_replicas(made: MovingCluster) -> list[HostedReplica]:
     """Replicas that vote without a state."""
-    found = [hosted for member in made.cluster.nodes for hosted in made.hosted(member.name) if hosted.replica.log_only]
+    found = [hosted for member in made.cluster.nodes for hosted in member.hosted_all() if hosted.replica.log_only]
     settled = [hosted for hosted in found if not hosted.replica.committed_membership.joint]
     return [hosted for hosted in settled if hosted.replica.replica in hosted.replica.committed_membership.voters]
 

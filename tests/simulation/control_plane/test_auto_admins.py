@@ -12,6 +12,7 @@ from tests.simulation.control_plane.members import AutoAdmins
 from tests.simulation.harness.cluster import CLUSTER_ID
 from tests.support.endpoint import new_table
 from tests.support.simulated.virtual_loop import run_virtual
+from tests.support.waiting import until
 from trizone.autoadmin.catalog.changes import first_change
 from trizone.autoadmin.consensus import replicated_log
 from trizone.autoadmin.consensus.member import AdminMember
@@ -114,7 +115,7 @@ def test_a_member_that_lost_its_disk_comes_back_as_another_and_counts_again(
         lost.start()
         assert lost.service is not None
         service = lost.service
-        await made.until(lambda: service.member.replica in service.member.voters)
+        assert await until(lambda: service.member.replica in service.member.voters, 60)
         assert service.member.replica != before
         assert before not in service.member.voters
         assert bool(brought) is trimmed
@@ -140,7 +141,7 @@ def test_a_lost_leader_is_replaced_as_well() -> None:
         lost.start()
         service = lost.service
         assert service is not None
-        await made.until(lambda: service.member.replica in service.member.voters)
+        assert await until(lambda: service.member.replica in service.member.voters, 60)
         assert await made.create() is not None
         await made.settled()
         made.check()
@@ -160,7 +161,7 @@ def test_all_members_may_lose_their_disks_and_take_what_the_nodes_hold() -> None
             await member.crash()
             member.lose_disk()
         made.cluster.start()
-        await made.until(lambda: made.leader() is not None and made.topology.epoch == before.epoch + 1)
+        assert await until(lambda: made.leader() is not None and made.topology.epoch == before.epoch + 1, 60)
         assert dict(made.topology.tables) == dict(before.tables)
         assert dict(made.topology.partitions) == dict(before.partitions)
         assert await made.create() is not None
@@ -196,12 +197,12 @@ def test_nobody_begins_anew_while_one_member_still_holds_state(caplog: pytest.Lo
         kept.lose_disk()  # not enough: the two learners have recorded the old group
         caplog.clear()
         kept.start()
-        await made.until(lambda: "out of the data directory of every member" in caplog.text)
+        assert await until(lambda: "out of the data directory of every member" in caplog.text, 60)
         for member in made.cluster.auto_admins:  # the one way out, by hand
             await member.crash()
             member.lose_disk()
         made.cluster.start()
-        await made.until(lambda: made.leader() is not None and made.topology.epoch == 2)
+        assert await until(lambda: made.leader() is not None and made.topology.epoch == 2, 60)
         await made.settled()
         made.check()
 
@@ -215,13 +216,13 @@ def test_a_member_that_is_left_alone_knows_no_leader_and_names_the_others(caplog
         others = [member for member in made.cluster.auto_admins if member is not survivor]
         service = survivor.service
         assert service is not None
-        await made.until(lambda: service.leader_known)
+        assert await until(lambda: service.leader_known, 60)
         for member in others:
             await member.crash()
-        await made.until(lambda: f"no answer from {others[0].name}:7000, {others[1].name}:7000" in caplog.text)
+        assert await until(lambda: f"no answer from {others[0].name}:7000, {others[1].name}:7000" in caplog.text, 60)
         assert not service.leader_known
         made.cluster.start()
-        await made.until(lambda: service.leader_known)
+        assert await until(lambda: service.leader_known, 60)
 
     run(story)
 
@@ -238,7 +239,7 @@ def test_a_router_starts_and_serves_while_every_auto_admin_is_down() -> None:
         (router,) = made.cluster.routers
         await router.crash()
         router.start()
-        await made.until(lambda: router.ready)
+        assert await until(lambda: router.ready, 60)
         put = await made.client.call("PutItem", {"TableName": name, "Item": {"id": {"S": "a"}, "n": {"N": "7"}}})
         assert put is not None
         assert not put.error
@@ -281,7 +282,7 @@ def test_a_single_auto_admin_of_old_grows_to_three() -> None:
         await made.start()
         service = made.cluster.auto_admins[0].service
         assert service is not None
-        await made.until(lambda: len(service.member.voters) == 3)
+        assert await until(lambda: len(service.member.voters) == 3, 60)
         assert await made.create() is not None
         await made.settled()
         leader = made.leader()
@@ -328,11 +329,11 @@ def test_a_scheduled_action_is_neither_lost_nor_repeated_by_a_failover(moment: s
                 cluster.network.cut(other.name, leader.name, both_ways=False)
             await asyncio.sleep(1.2)
         if moment == "committed":
-            await made.until(lambda: bool(scheduled_runs(leader.service.topology)))
+            assert await until(lambda: bool(scheduled_runs(leader.service.topology)), 60)
         assert scheduled_runs(leader.service.topology) == (["up"] if moment == "committed" else [])
         await leader.crash(power_lost=True)
         cluster.network.mend()
-        await made.until(lambda: made.leader() is not None and bool(scheduled_runs(made.topology)))
+        assert await until(lambda: made.leader() is not None and bool(scheduled_runs(made.topology)), 60)
         cluster.start()
         await made.settled()
         await asyncio.sleep(5)

@@ -9,12 +9,13 @@ import pytest
 from tests.simulation.checkers.replicas import converged, topology_of
 from tests.simulation.control_plane.moving import MOVE_SECONDS, run
 from tests.simulation.harness.snapshot_cluster import TABLE
+from tests.support.waiting import until
 
 ZONE = ("node-b", "node-b2")
 
 
 def held(made, name):
-    return sum(each.partition.applied.size for each in made.hosted(name))
+    return sum(each.partition.applied.size for each in made.node(name).hosted_all())
 
 
 async def fill(made, table, count):
@@ -66,7 +67,7 @@ def test_replicas_leave_a_disk_before_it_is_short_of_space():
 
         member.disk.capacity = 1 << 30
         member.disk.capacity -= member.disk.free("data") - (1 << 20) - (200 << 10)
-        assert await made.cluster.until(lambda: has_lost_a_replica() and converged(made.cluster), MOVE_SECONDS)
+        assert await until(lambda: has_lost_a_replica() and converged(made.cluster), MOVE_SECONDS)
         assert not member.node.space.short
         assert member.name == min(ZONE, key=lambda name: held(made, name))
         await stays(made)

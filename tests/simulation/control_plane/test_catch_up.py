@@ -7,6 +7,7 @@ import pytest
 from tests.simulation.control_plane.members import AutoAdmins
 from tests.simulation.harness.snapshot_cluster import run
 from tests.support.simulated.virtual_loop import run_virtual
+from tests.support.waiting import until
 from trizone.storagenode.catch_up import waiting_for
 
 pytestmark = pytest.mark.extended
@@ -33,7 +34,7 @@ def test_a_node_is_in_sync_only_with_the_writes_that_it_missed(source):
             restarted.lose_disk()
         missed = commits(other)
         restarted.start()
-        assert await world.cluster.until(lambda: synced(restarted), 60, step=0.0005)
+        assert await until(lambda: synced(restarted), 60, step=0.0005)
         assert all(commits(restarted)[partition] >= position for partition, position in missed.items())
         assert source != "snapshot" or restarted.node.snapshots.installer.installed
         assert not any(hosted.replica.membership.joint for hosted in restarted.node.replicas)
@@ -52,11 +53,11 @@ def test_a_cold_start_needs_a_majority_and_no_auto_admin():
         for member in (cluster.auto_admin, *cluster.nodes):
             await member.crash()
         first.start()
-        assert not await cluster.until(lambda: synced(first), 5)
+        assert not await until(lambda: synced(first), 5)
         second.start()
-        assert await cluster.until(lambda: synced(first) and synced(second), 10)
+        assert await until(lambda: synced(first) and synced(second), 10)
         await second.crash()
-        assert await cluster.until(lambda: not synced(first), 5)
+        assert await until(lambda: not synced(first), 5)
 
     run(1, story, in_memory=True)
 
@@ -64,7 +65,7 @@ def test_a_cold_start_needs_a_majority_and_no_auto_admin():
 def test_nodes_stay_in_sync_under_load():
     async def story(world):
         await world.start()
-        assert await world.cluster.until(lambda: all(map(synced, world.cluster.nodes)), 10)
+        assert await until(lambda: all(map(synced, world.cluster.nodes)), 10)
         writing = asyncio.ensure_future(world.write(100))
         while not writing.done():
             assert all(map(synced, world.cluster.nodes))
@@ -77,12 +78,12 @@ def test_an_auto_admin_without_a_leader_is_not_in_sync():
     async def story():
         members = world.cluster.auto_admins
         await world.start()
-        await world.until(lambda: not any(member.service.waiting_for() for member in members))
+        assert await until(lambda: not any(member.service.waiting_for() for member in members), 60)
         survivor = next(member for member in members if member is not world.leader())
         for member in members:
             if member is not survivor:
                 await member.crash()
-        assert await world.cluster.until(lambda: bool(survivor.service.waiting_for()), 5)
+        assert await until(lambda: bool(survivor.service.waiting_for()), 5)
         await world.cluster.close()
 
     world = AutoAdmins(1)

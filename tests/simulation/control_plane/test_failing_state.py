@@ -8,6 +8,7 @@ import pytest
 from tests.simulation.checkers.replicas import topology_of
 from tests.simulation.harness.snapshot_cluster import run
 from tests.simulation.workloads.items import table_definition
+from tests.support.waiting import until
 
 TABLE = table_definition() | {"TableName": "second"}
 
@@ -29,9 +30,9 @@ async def replace_node(world, *, registers_first):
     node.lose_disk()
     node.start()
     if registers_first:
-        assert await cluster.until(lambda: set(topology_of(cluster).nodes) - known, 5, step=0.001)
+        assert await until(lambda: set(topology_of(cluster).nodes) - known, 5, step=0.001)
     with full_disk(world) as write:
-        assert await cluster.until(lambda: write.called, 20)
+        assert await until(lambda: write.called, 20)
 
 
 async def registration(world):

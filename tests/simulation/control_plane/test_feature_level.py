@@ -8,6 +8,7 @@ import msgspec
 import pytest
 
 from tests.simulation.harness.linked_regions import EAST, WEST, LinkedRegions, run
+from tests.support.waiting import until
 from trizone.autoadmin.level_reports import SETTLE_SECONDS
 from trizone.cluster.features import SUPPORTED_LEVEL
 
@@ -71,13 +72,14 @@ def test_an_older_process_holds_the_level_and_is_refused_once_it_has_risen(
         await asyncio.sleep(LONG_ENOUGH)
         assert levels(regions) == (1, 1)
         await restart_at(SUPPORTED_LEVEL)
-        await regions.until(lambda: levels(regions) == NEWEST)
-        await regions.until(
-            lambda: all(each.node and each.node.topology.feature_level == SUPPORTED_LEVEL for each in cluster.nodes)
+        assert await until(lambda: levels(regions) == NEWEST, step=0.05)
+        assert await until(
+            lambda: all(each.node and each.node.topology.feature_level == SUPPORTED_LEVEL for each in cluster.nodes),
+            step=0.05,
         )
         assert "requires feature level" not in caplog.text
         await restart_at(1)
-        await regions.until(lambda: f"requires feature level {SUPPORTED_LEVEL}, and {kind}" in caplog.text)
+        assert await until(lambda: f"requires feature level {SUPPORTED_LEVEL}, and {kind}" in caplog.text, step=0.05)
 
     run(story, EAST, auto_admins=3 if kind == "auto-admin" else 1)
 
@@ -90,7 +92,7 @@ def test_a_node_that_is_down_holds_the_level() -> None:
         await asyncio.sleep(LONG_ENOUGH)
         assert levels(regions) == (0, 0)
         await regions.start()
-        await regions.until(lambda: levels(regions) == NEWEST)
+        assert await until(lambda: levels(regions) == NEWEST, step=0.05)
 
     run(story, EAST)
 
@@ -102,11 +104,11 @@ def test_a_linked_region_holds_the_level_even_while_the_replicator_is_down() -> 
         await regions.create(EAST)
         await regions.replicate()
         await limit(regions, -1, EAST)
-        await regions.until(lambda: levels(regions) == (SUPPORTED_LEVEL, 0))
+        assert await until(lambda: levels(regions) == (SUPPORTED_LEVEL, 0), step=0.05)
         await regions.clusters[EAST].replicators[0].crash()
         await asyncio.sleep(LONG_ENOUGH)
         assert levels(regions) == (SUPPORTED_LEVEL, 0)
         await limit(regions, -1, WEST)
-        await regions.until(lambda: levels(regions) == levels(regions, WEST) == NEWEST)
+        assert await until(lambda: levels(regions) == levels(regions, WEST) == NEWEST, step=0.05)
 
     run(story, EAST, WEST)

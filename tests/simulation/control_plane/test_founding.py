@@ -9,18 +9,10 @@ import pytest
 
 from tests.simulation.harness.snapshot_cluster import TABLE
 from tests.simulation.mutants.founding import MUTANTS
-from tests.simulation.scenarios.founding import (
-    DEFINITION,
-    FIRST,
-    OTHERS,
-    STORIES,
-    create,
-    is_active,
-    run_founding,
-    until,
-)
+from tests.simulation.scenarios.founding import DEFINITION, FIRST, OTHERS, STORIES, create, is_active, run_founding
 from tests.simulation.scenarios.scenario import make_table
 from tests.support.tiers import tiered
+from tests.support.waiting import until
 from trizone.autoadmin.catalog import changes
 from trizone.cluster.features import Feature
 from trizone.replication.elections import Elections
@@ -53,8 +45,8 @@ def test_a_table_becomes_active_without_an_election_or_a_beat(followers_are_late
             world.cluster.network.slow_link("auto-admin", other, 0.03)
         with patch.object(Elections, "campaign", side_effect=AssertionError), patch.object(Peers, "beat"):
             await create(world)
-            await until(world, lambda: is_active(world))
-        assert [(each.replica.role, each.replica.epoch) for each in world.hosted(FIRST)] == [("leader", 1)]
+            assert await until(lambda: is_active(world), 20, step=0.001)
+        assert [(each.replica.role, each.replica.epoch) for each in world.node(FIRST).hosted_all()] == [("leader", 1)]
 
     assert run_founding(1, story) == []
 
@@ -70,12 +62,14 @@ def test_a_replica_that_opens_slowly_has_the_newest_description_of_its_table():
         slow = world.node(OTHERS[0])
         slow.executors[0].stall()
         await create(world)
-        await until(
-            world, lambda: slow.node.topology.tables and slow.node.topology.table_named(TABLE).status == "ACTIVE"
+        assert await until(
+            lambda: slow.node.topology.tables and slow.node.topology.table_named(TABLE).status == "ACTIVE",
+            20,
+            step=0.001,
         )
         slow.executors[0].resume()
-        await until(world, lambda: world.hosted(OTHERS[0]))
-        assert [each.wanted_schema.status for each in world.hosted(OTHERS[0])] == ["ACTIVE"]
+        assert await until(lambda: world.node(OTHERS[0]).hosted_all(), 20, step=0.001)
+        assert [each.wanted_schema.status for each in world.node(OTHERS[0]).hosted_all()] == ["ACTIVE"]
 
     assert run_founding(1, story) == []
 
@@ -96,7 +90,7 @@ def test_many_new_replicas_open_in_turns():
 
         with patch.object(registry, "OPENS_PER_TURN", 3), patch.object(registry.Replicas, "_add", add):
             world.cluster.start()
-            await until(world, lambda: sum(turns) == 13)  # with the ledger
+            assert await until(lambda: sum(turns) == 13, 20, step=0.001)  # with the ledger
         assert max(turns) <= 3
 
     assert run_founding(1, story) == []
@@ -106,7 +100,7 @@ def test_below_the_feature_level_the_founders_elect():
     async def story(world):
         with patch.object(Elections, "lead_first_epoch", side_effect=AssertionError):
             assert (await create(world)).first_leader == 0
-            await until(world, lambda: is_active(world))
+            assert await until(lambda: is_active(world), 20, step=0.001)
 
     def older():
         first = lambda cluster, _level: changes.first_change(cluster, Feature.FIRST_LEADERS - 1)  # noqa: E731
@@ -121,7 +115,7 @@ def test_a_table_gets_files_only_if_it_lasts():
 
     async def story(world):
         await create(world)
-        await until(world, lambda: is_active(world))
+        assert await until(lambda: is_active(world), 20, step=0.001)
         await world.write(4)
         world.acknowledged.clear()
         await world.client.call("DeleteTable", {"TableName": TABLE})

@@ -11,6 +11,7 @@ from tests.simulation.encryption.stories import follower_without_keys, tell
 from tests.simulation.harness.snapshot_cluster import run
 from tests.simulation.scenarios.splits import draw_plan, run_splits
 from tests.simulation.scenarios.storm import Plan, run_storm
+from tests.support.waiting import until
 from trizone.cluster.catalog import convert
 from trizone.cluster.catalog.encoder import CatalogEncoder
 from trizone.cluster.catalog.topology import CatalogUpdate
@@ -30,7 +31,7 @@ def test_a_new_role_is_reported_at_once_and_new_items_with_the_next_scan():
             after = {each.partition for each in node.reports.report().replicas if each.serving}
         assert (before - after, looked.call_count) == ({leader.partition_id}, 1)
         await made.write(12)
-        assert await made.cluster.until(lambda: sum(each.items for each in node.reports.report().replicas) == 12, 1.5)
+        assert await until(lambda: sum(each.items for each in node.reports.report().replicas) == 12, 1.5)
 
     with patch.object(replica_reports, "SCAN_ALWAYS_MAX", 0):
         run(1, story, partitions=6, in_memory=True)

@@ -16,6 +16,7 @@ from tests.simulation.checkers.replicas import all_served
 from tests.simulation.harness.leases import Leases
 from tests.simulation.harness.snapshot_cluster import run
 from tests.support.simulated.process import current_process
+from tests.support.waiting import until
 from trizone.replication.effects import NOTHING
 from trizone.storagenode.control.admin_session import AdminSession
 from trizone.storagenode.replicas.hosted import HostedReplica
@@ -55,7 +56,7 @@ def led_by(node):
 
 
 async def recovers(cluster, seconds=RECOVERY_SECONDS):
-    assert await cluster.until(lambda: all_served(cluster), seconds, 0.25), [led_by(node) for node in cluster.nodes]
+    assert await until(lambda: all_served(cluster), seconds, 0.25), [led_by(node) for node in cluster.nodes]
 
 
 async def create_more(made, tables):
@@ -146,7 +147,7 @@ def test_a_node_that_stops_cleanly_hands_over_more_leaders_than_one_window():
         assert led_by(leader) > 4
         with patch("trizone.storagenode.replicas.elections.ELECTIONS_AT_ONCE", 2):
             leader.stop_cleanly()
-            assert await made.cluster.until(lambda: leader.down, 0.3)
+            assert await until(lambda: leader.down, 0.3)
         await recovers(made.cluster, 0.25)  # sooner than any election timeout
 
     run(4, story, partitions=18, in_memory=True)

@@ -16,6 +16,7 @@ from tests.simulation.control_plane.moving import (
     serves,
 )
 from tests.simulation.faults.lost_writes import roll_back
+from tests.support.waiting import until
 from trizone.cluster.wire import admin_pb2
 
 
@@ -25,19 +26,19 @@ def test_a_drained_nodes_replicas_move_under_writes(seed: int) -> None:
     """Every write is answered, the new replicas equal the old ones, and what was left is dropped."""
 
     async def story(made: MovingCluster) -> None:
-        name = next(member.name for member in made.cluster.nodes if any(map(led, made.hosted(member.name))))
+        name = next(member.name for member in made.cluster.nodes if any(map(led, member.hosted_all())))
         await made.write(200)
-        replicas = sum(len(made.hosted(member.name)) for member in made.cluster.nodes)
+        replicas = sum(len(member.hosted_all()) for member in made.cluster.nodes)
         moving = asyncio.ensure_future(made.change(name, admin_pb2.NodeRequest.DRAIN))
         written = 0
-        while made.hosted(name):
+        while made.node(name).hosted_all():
             assert all(await asyncio.gather(*(made.put(40) for _ in range(8)))), "a write was not answered"
             written += 8
         await moving
         assert written > 100, "the move was over before anything was written"
         await made.moved(name)
         await made.right()
-        assert sum(len(made.hosted(member.name)) for member in made.cluster.nodes) == replicas
+        assert sum(len(member.hosted_all()) for member in made.cluster.nodes) == replicas
 
     run((2, 2, 2), story, seed=seed, log_bytes_max=64 << 20)
 
@@ -70,7 +71,7 @@ ALL_FULL = [3] * 6
 
 def full_voters(made: MovingCluster) -> list[int]:
     """How many replicas with their state vote in each partition, as their leaders know and their nodes hold them."""
-    here = [hosted for member in made.cluster.nodes for hosted in made.hosted(member.name)]
+    here = [hosted for member in made.cluster.nodes for hosted in member.hosted_all()]
     full = {hosted.replica.replica for hosted in here if not hosted.replica.log_only and not hosted.replica.lacks_state}
     return [len(full.intersection(hosted.replica.membership.voters)) for hosted in here if led(hosted)]
 
@@ -83,15 +84,15 @@ def test_a_lost_nodes_replicas_are_made_anew(restarts: bool) -> None:
     async def story(made: MovingCluster) -> None:
         await made.write(300)
         await made.node("node-b").crash()
-        assert await made.cluster.until(lambda: bool(log_replicas(made)), 30.0, 0.001), made.told()
+        assert await until(lambda: bool(log_replicas(made)), 30.0, 0.001), made.told()
         stand_in = log_replicas(made)[0]
         if restarts:
-            at = next(member for member in made.cluster.nodes if stand_in in made.hosted(member.name))
+            at = next(member for member in made.cluster.nodes if stand_in in member.hosted_all())
             await at.crash()
             at.start()
         await made.write(50)
-        assert await made.cluster.until(lambda: full_voters(made) == ALL_FULL, MOVE_SECONDS), made.told()
-        assert await made.cluster.until(lambda: not log_replicas(made), MOVE_SECONDS), made.told()
+        assert await until(lambda: full_voters(made) == ALL_FULL, MOVE_SECONDS), made.told()
+        assert await until(lambda: not log_replicas(made), MOVE_SECONDS), made.told()
         await made.right()
 
     run((1, 3, 1), story, seed=4)
@@ -102,15 +103,15 @@ def test_a_log_replica_that_has_forgotten_writes_does_not_vote() -> None:
     async def story(made: MovingCluster) -> None:
         await made.write(300)
         await made.node("node-b").crash()
-        assert await made.cluster.until(lambda: bool(log_replicas(made)), 30.0, 0.001), made.told()
+        assert await until(lambda: bool(log_replicas(made)), 30.0, 0.001), made.told()
         stand_in = log_replicas(made)[0]
-        victim = next(member for member in made.cluster.nodes if stand_in in made.hosted(member.name))
+        victim = next(member for member in made.cluster.nodes if stand_in in member.hosted_all())
         older = deepcopy(victim.disk)
         await made.write(20)
         await victim.crash()
         roll_back(victim, older)
         victim.start()
-        assert await made.cluster.until(lambda: victim.down, 3)
+        assert await until(lambda: victim.down, 3)
         await made.check_items()
 
     run((1, 3, 1), story, seed=4)
@@ -121,14 +122,14 @@ def test_full_replicas_take_the_node_of_log_replicas_when_the_other_spare_node_i
     async def story(made: MovingCluster) -> None:
         await made.write(300)
         await made.node("node-b").crash()
-        assert await made.cluster.until(lambda: bool(log_replicas(made)), 30.0, 0.001), made.told()
+        assert await until(lambda: bool(log_replicas(made)), 30.0, 0.001), made.told()
         stand_in = log_replicas(made)[0]
         spares = [
             member for member in made.cluster.nodes if member.name.startswith("node-b") and member.name != "node-b"
         ]
-        await next(member for member in spares if stand_in not in made.hosted(member.name)).crash()
+        await next(member for member in spares if stand_in not in member.hosted_all()).crash()
         await made.write(50)
-        assert await made.cluster.until(lambda: full_voters(made) == ALL_FULL, MOVE_SECONDS), made.told()
+        assert await until(lambda: full_voters(made) == ALL_FULL, MOVE_SECONDS), made.told()
         await made.check_items()
         made.cluster.start()
         await made.right()
@@ -143,14 +144,14 @@ def test_a_log_replica_brings_another_up_to_date() -> None:
     async def story(made: MovingCluster) -> None:
         await made.write(300)
         await made.node("node-b").crash()
-        assert await made.cluster.until(lambda: bool(log_replicas(made)), 30.0, 0.001), made.told()
+        assert await until(lambda: bool(log_replicas(made)), 30.0, 0.001), made.told()
         partition = log_replicas(made)[0].partition_id
         await made.cluster.auto_admin.crash()
         await made.node("node-c").crash()
         await made.write(60)
         await made.node("node-a").crash()
         made.node("node-c").start()
-        assert await made.cluster.until(lambda: any(map(serves(partition), made.hosted("node-c"))), 20.0), made.told()
+        assert await until(lambda: any(map(serves(partition), made.node("node-c").hosted_all())), 20.0), made.told()
         await made.check_items()
         made.cluster.start()
         await made.right()
@@ -165,14 +166,14 @@ def test_a_node_with_an_empty_disk_fills_itself() -> None:
     async def story(made: MovingCluster) -> None:
         await made.write(300)
         member = made.node("node-c")
-        before = {hosted.replica.replica for hosted in made.hosted("node-c")}
+        before = {hosted.replica.replica for hosted in made.node("node-c").hosted_all()}
         await member.crash()
         member.lose_disk()
         member.start()
         await made.write(100)
-        assert await made.cluster.until(lambda: full_voters(made) == ALL_FULL, MOVE_SECONDS), made.told()
+        assert await until(lambda: full_voters(made) == ALL_FULL, MOVE_SECONDS), made.told()
         await made.right()
-        after = {hosted.replica.replica for hosted in made.hosted("node-c")}
+        after = {hosted.replica.replica for hosted in made.node("node-c").hosted_all()}
         assert len(after) == len(ALL_FULL)
         assert not after & before
 

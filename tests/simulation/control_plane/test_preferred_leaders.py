@@ -9,6 +9,7 @@ from msgspec.structs import replace
 
 from tests.simulation.harness.replicas import leader, replica
 from tests.simulation.harness.snapshot_cluster import run
+from tests.support.waiting import until
 from trizone.storagenode.replicas.elections import LEAD_BEFORE_HAND_OVER_S
 
 pytestmark = pytest.mark.extended
@@ -43,6 +44,6 @@ def test_a_leader_keeps_serving_when_its_preferred_successor_falls_silent(seed, 
         assert node.node.elections._preferred_successor(hosted, node.clock.boottime())
         assert hosted.serving
         await silence(world, preferred)
-        assert not await world.cluster.until(lambda: not hosted.serving, 3)
+        assert not await until(lambda: not hosted.serving, 3)
 
     run(seed, story, in_memory=True)

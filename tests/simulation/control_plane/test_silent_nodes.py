@@ -14,6 +14,7 @@ from tests.simulation.faults.storm import Storm
 from tests.simulation.harness.shape import TRIMMING, Shape
 from tests.simulation.harness.snapshot_cluster import TABLE
 from tests.simulation.scenarios.storm import Features, Plan, run_storm
+from tests.support.waiting import until
 from trizone.autoadmin.plans.situation import Situation
 from trizone.storagenode.catch_up import waiting_for
 from trizone.storagenode.snapshots import trimmer
@@ -45,10 +46,10 @@ def written_log_replica(made):
 
 async def stand_in(made, name):
     """Kill the node, and wait until log replicas vote for all its replicas."""
-    held = len(made.hosted(name))
+    held = len(made.node(name).hosted_all())
     assert held
     await made.node(name).crash()
-    assert await made.cluster.until(lambda: len(log_replicas(made)) == held, WITHIN_S), made.told()
+    assert await until(lambda: len(log_replicas(made)) == held, WITHIN_S), made.told()
 
 
 async def away_and_back(made):
@@ -62,8 +63,8 @@ async def away_and_back(made):
     assert written_log_replica(made).replica.durable > position + 10
     made.node("node-b").start()
     node = made.node("node-b").node
-    assert await made.cluster.until(lambda: made.hosted("node-b") and not waiting_for(node), WITHIN_S)
-    assert await made.cluster.until(lambda: places(made) == before, WITHIN_S), made.told()
+    assert await until(lambda: made.node("node-b").hosted_all() and not waiting_for(node), WITHIN_S)
+    assert await until(lambda: places(made) == before, WITHIN_S), made.told()
     await made.right()
     assert installed(made) == 0, "a snapshot was copied"
 
@@ -103,7 +104,7 @@ def test_writes_on_one_full_replica_and_a_log_replica_survive_the_loss_of_the_fu
         await made.write(100)
         await asyncio.sleep(10)
         for name in ("node-b", "node-b2", "node-b3"):
-            if made.hosted(name) and not log_replicas(made):
+            if made.node(name).hosted_all() and not log_replicas(made):
                 await stand_in(made, name)
         partition = written_log_replica(made).partition_id
         await made.node("node-c").crash()
@@ -116,7 +117,7 @@ def test_writes_on_one_full_replica_and_a_log_replica_survive_the_loss_of_the_fu
         made.node("node-a").lose_disk()
         made.node("node-c").start()
         serves = moving.serves(partition)
-        assert await made.cluster.until(lambda: any(map(serves, made.hosted("node-c"))), 30.0), made.told()
+        assert await until(lambda: any(map(serves, made.node("node-c").hosted_all())), 30.0), made.told()
         made.node("node-b").start()
         await asyncio.sleep(10)
         await made.check_items()
@@ -139,7 +140,7 @@ def test_a_node_that_flaps_while_auto_admin_restarts_copies_nothing(seed):
                 await made.cluster.auto_admin.crash()
             made.cluster.start()
             await asyncio.sleep(random.uniform(0, 3))
-        assert await made.cluster.until(lambda: places(made) == before, 30.0), made.told()
+        assert await until(lambda: places(made) == before, 30.0), made.told()
         await made.right()
         assert installed(made) == 0
 

@@ -10,6 +10,7 @@ from tests.simulation.control_plane.members import AutoAdmins
 from tests.simulation.harness.snapshot_cluster import run
 from tests.simulation.scenarios.scenario import started
 from tests.support.simulated.virtual_loop import run_virtual
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.extended
 
@@ -50,7 +51,7 @@ def test_a_router_is_isolated_only_while_no_node_answers(failure):
         await started(world.cluster)
         cluster, seen = world.cluster, set()
         router = cluster.routers[0]
-        await world.cluster.until(lambda: len(router.router.catalog.topology.nodes) == 3, 5)
+        await until(lambda: len(router.router.catalog.topology.nodes) == 3, 5)
 
         async def check(seconds):
             for _ in range(2 * seconds):

@@ -13,6 +13,7 @@ from tests.simulation.harness.linked_regions import run as run_regions
 from tests.simulation.harness.snapshot_cluster import TABLE, run
 from tests.simulation.scenarios.scenario import started
 from tests.support.tiers import tiered
+from tests.support.waiting import until
 from trizone.cluster.catalog.jobs import JOBS
 
 pytestmark = pytest.mark.extended
@@ -35,23 +36,19 @@ async def call(world, operation, **body):
     return reply.body
 
 
-async def until(world, condition):
-    assert await world.cluster.until(condition, 30, step=0.1)
-
-
 def topology(world):
     return world.cluster.auto_admin.service.topology
 
 
 async def jobs_completed(world):
-    await until(world, lambda: not any(job.running for job in JOBS.all(topology(world).records).values()))
+    assert await until(lambda: not any(job.running for job in JOBS.all(topology(world).records).values()), step=0.1)
     assert {job.state for job in JOBS.all(topology(world).records).values()} == {"COMPLETED"}
 
 
 async def split(world):
     partition = topology(world).partitions_of(topology(world).table_named(TABLE).id)[0]
     await order_split(world.cluster, "split", partition.table, partition.id, b"")
-    await until(world, lambda: topology(world).partition(partition.id).children)
+    assert await until(lambda: topology(world).partition(partition.id).children, step=0.1)
 
 
 async def whole_again(world):
@@ -60,7 +57,9 @@ async def whole_again(world):
     for partition in topology(world).partitions.values():
         assert len({place.zone for place in partition.replicas}) == 3
         assert len(replicas_of(world.cluster)[partition.id]) == 3
-    await until(world, lambda: not left_over(world.cluster))  # replicas of a parent release its items one by one
+    assert await until(
+        lambda: not left_over(world.cluster), step=0.1
+    )  # replicas of a parent release its items one by one
     await world.settle()
     world.check()
     await world.check_items()
@@ -77,9 +76,9 @@ def test_tables_indexes_transactions_restores_imports_and_splits_work_on_two_zon
         if moment == "auto-admin restarted":
             await cluster.auto_admin.crash()
             cluster.auto_admin.start()
-            await cluster.until(lambda: cluster.auto_admin.service.serving, 5, step=0.001)
+            await until(lambda: cluster.auto_admin.service.serving, 5, step=0.001)
         await call(world, "CreateTable", TableName=TABLE, **KEYS)
-        await until(world, lambda: topology(world).table_named(TABLE).status == "ACTIVE")
+        assert await until(lambda: topology(world).table_named(TABLE).status == "ACTIVE", step=0.1)
         if moment != "unnoticed":
             assert all(
                 each.replica(each.preferred_leader).zone != "us-east-1a" for each in topology(world).partitions.values()
@@ -126,7 +125,7 @@ def test_writes_stop_with_one_zone_and_resume_without_loss_with_any_two(returnin
         await absent.crash(power_lost=True)
         await asyncio.sleep(random.choice((0, 5)))
         await call(world, "CreateTable", TableName=TABLE, **KEYS)
-        await until(world, lambda: topology(world).table_named(TABLE).status == "ACTIVE")
+        assert await until(lambda: topology(world).table_named(TABLE).status == "ACTIVE", step=0.1)
         await world.write(20 if history == "short" else 600)
         if history != "short":
             await world.rest()
@@ -139,7 +138,7 @@ def test_writes_stop_with_one_zone_and_resume_without_loss_with_any_two(returnin
         await writing
         assert not await world.put(40)
         (absent if returning == "never started" else second).start()
-        await until(world, lambda: all_served(cluster))
+        assert await until(lambda: all_served(cluster), step=0.1)
         await world.check_items()
         assert all([await world.put(40) for _ in range(10)])
         await whole_again(world)

@@ -13,6 +13,7 @@ from tests.simulation.harness.keys import DEFAULT_KEY, OTHER_KEYS, REFUSED
 from tests.simulation.harness.noticed import logged_errors
 from tests.simulation.harness.snapshot_cluster import PADDING, SMALL, TABLE, run
 from tests.simulation.workloads.bank import table_definition
+from tests.support.waiting import until
 from trizone.cluster import ledger
 from trizone.router.transactions.coordinator import Coordinator
 from trizone.storagenode.upkeep import ledger_sweep
@@ -71,10 +72,6 @@ async def restart(members, *, power_lost):
         await member.crash(power_lost=power_lost)
     for member in members:
         member.start()
-
-
-async def until(made, condition, seconds=10.0):
-    assert await made.cluster.until(condition, seconds)
 
 
 async def replicas_agree(made):
@@ -146,7 +143,7 @@ async def unreachable(made):
         assert leader is not None
         hosted, member = secret_replicas(made)[leader], made.node(leader)
         member.process.call(member.node.hand_overs.to, hosted, secret_replicas(made)[keyless.name].replica.replica)
-        await until(made, lambda: secret_replicas(made)[keyless.name].replica.role == "leader")
+        assert await until(lambda: secret_replicas(made)[keyless.name].replica.role == "leader", 10)
         cluster.server_errors.clear()
         assert await get(made, "item") is not None
         assert not cluster.server_errors
@@ -188,7 +185,7 @@ async def prepared_transaction(made):
 
     async def late(coordinator, *arguments):
         made.cluster.keys.disabled.add(KEY)
-        await until(made, lambda: all(hosted.locked for hosted in secret_replicas(made).values()))
+        assert await until(lambda: all(hosted.locked for hosted in secret_replicas(made).values()), 10)
         await finish(coordinator, *arguments)
 
     puts = [{"Put": {"TableName": table, "Item": {"id": {"S": "both"}}}} for table in (TABLE, SECRET)]
@@ -214,12 +211,14 @@ async def encrypted_in_place(made):
     assert all(any(plain_copies(member)) for member in cluster.nodes)
     cluster.keys.configured = True
     await restart([*cluster.nodes, cluster.auto_admin], power_lost=False)
-    await until(made, lambda: all(hosted.store.keys.record for each in cluster.nodes for hosted in each.hosted_all()))
+    assert await until(
+        lambda: all(hosted.store.keys.record for each in cluster.nodes for hosted in each.hosted_all()), 10
+    )
     assert not claims_encryption(cluster)
     cluster.keys.disabled.add(DEFAULT_KEY)
     await asyncio.sleep(5.0)
     cluster.keys.disabled.clear()
-    await until(made, lambda: claims_encryption(cluster), 30.0)
+    assert await until(lambda: claims_encryption(cluster), 30.0)
     assert not [found for member in cluster.nodes for found in plain_copies(member)]
     await restart(cluster.nodes, power_lost=True)
     await asyncio.sleep(3.0)
@@ -257,7 +256,7 @@ async def auto_admin_first(made):
     assert not any(has_keys(made))
     assert keys_control(made).problem.endswith(f": {last.name}.")
     last.start()
-    await until(made, lambda: all(has_keys(made)) and not keys_control(made).problem)
+    assert await until(lambda: all(has_keys(made)) and not keys_control(made).problem, 10)
     await made.settle()
     await made.check_items()
 

@@ -7,11 +7,12 @@ import asyncio
 import pytest
 
 from tests.simulation.checkers.plain_data import claims_encryption, plain_copies
-from tests.simulation.encryption.stories import STORIES, restart, tell, until
+from tests.simulation.encryption.stories import STORIES, restart, tell
 from tests.simulation.harness.seeds import ENCRYPTION_FAILED, fresh_seeds
 from tests.simulation.mutants.encryption import CALM, CHANGING, MUTANTS
 from tests.simulation.scenarios.encryption import run_encryption
 from tests.support.tiers import tiered
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.extended
 
@@ -56,7 +57,9 @@ def test_plain_entries_go_soon_after_their_retention_under_load(seed):
             await made.write(5)
             await restart([member], power_lost=False)
             await asyncio.sleep(2.0)
-        await until(made, lambda: all(each.store.encrypted for node in cluster.nodes for each in node.hosted_all()), 30)
+        assert await until(
+            lambda: all(each.store.encrypted for node in cluster.nodes for each in node.hosted_all()), 30
+        )
         rewritten = now()
         while not claims_encryption(cluster):
             assert now() - rewritten < 90 + 10

@@ -18,11 +18,11 @@ from tests.simulation.encryption.stories import (
     restart,
     secret_replicas,
     tell,
-    until,
 )
 from tests.simulation.harness.cluster import CLUSTER_ID
 from tests.simulation.harness.snapshot_cluster import SMALL, run
 from tests.simulation.splits.steps import active, filled, finished, order
+from tests.support.waiting import until
 from trizone.cluster.wire import admin_pb2
 from trizone.storagenode.control import replica_reports
 from trizone.storagenode.snapshots.source import IDLE_FULL_SECONDS
@@ -80,7 +80,7 @@ def test_a_replica_with_keys_is_not_given_up_for_one_without(ending):
             cluster.keys.disabled.add(KEY)
         else:
             await leaving.crash()
-        await until(made, lambda: joining.replica in joining.membership.voters)
+        assert await until(lambda: joining.replica in joining.membership.voters, 10)
         if not leaving.up:
             leaving.start()
             await asyncio.sleep(3.0)
@@ -93,7 +93,7 @@ def test_the_first_keys_arrive_between_a_seal_and_its_children():
 
     async def story(made):
         async def late(children, parent, seal):
-            await made.cluster.until(lambda: parent.wanted_schema.encryption is not None, 20.0)
+            await until(lambda: parent.wanted_schema.encryption is not None, 20.0)
             await open_children(children, parent, seal)
 
         parent = await filled(made)
@@ -102,7 +102,7 @@ def test_the_first_keys_arrive_between_a_seal_and_its_children():
         await asyncio.sleep(3.0)
         with patch.object(Children, "open", late), patch.object(replica_reports, "_split_report", lambda _: None):
             await order(made, parent)
-            await until(made, lambda: made.cluster.nodes[0].node.hosted(parent.id).partition.split is not None)
+            assert await until(lambda: made.cluster.nodes[0].node.hosted(parent.id).partition.split is not None, 10)
             await restart([made.cluster.auto_admin], power_lost=False)
             await asyncio.sleep(10.0)
             assert not made.cluster.failures
@@ -136,7 +136,7 @@ def test_followers_that_lock_before_the_seal_leave_the_log_free(also):
         parent = topology_of(cluster).partition(next(iter(secret_replicas(made).values())).partition_id)
         with patch.object(Sealing, "seal", locking):
             await order(made, parent)
-            await until(made, lambda: bool(sealed))
+            assert await until(lambda: bool(sealed), 10)
         cluster.keys.disabled.add(KEY)
         cluster.keys.cut_off.clear()
         await asyncio.sleep(5.0)
@@ -147,9 +147,9 @@ def test_followers_that_lock_before_the_seal_leave_the_log_free(also):
         await made.write(PAST_THE_LOG)
         assert not cluster.server_errors
         logs = [member.node.log for member in cluster.nodes]  # a snapshot that was sent pins one for a while
-        await until(made, lambda: all(log.size < SMALL["log_bytes_max"] for log in logs), 2 * IDLE_FULL_SECONDS)
+        assert await until(lambda: all(log.size < SMALL["log_bytes_max"] for log in logs), 2 * IDLE_FULL_SECONDS)
         cluster.keys.disabled.clear()
-        await until(made, lambda: not any(member.node.hosted(parent.id) for member in cluster.nodes), 60.0)
+        assert await until(lambda: not any(member.node.hosted(parent.id) for member in cluster.nodes), 60.0)
         await made.settle()
         assert all(["Item" in (await get(made, name)).body for name in names])
         made.check()
@@ -209,7 +209,7 @@ def test_the_remedies_free_a_log_that_children_without_a_state_pin(remedy):
         parent = topology_of(cluster).partition(next(iter(secret_replicas(made).values())).partition_id)
         with patch.object(Release, "secure", unsecured):
             await order(made, parent)
-            await until(made, lambda: bool(topology_of(cluster).partition(parent.id).children))
+            assert await until(lambda: bool(topology_of(cluster).partition(parent.id).children), 10)
             assert not (await put(made, "late")).error
             cluster.keys.disabled.add(KEY)
             for member in cluster.nodes:
@@ -225,7 +225,7 @@ def test_the_remedies_free_a_log_that_children_without_a_state_pin(remedy):
             cluster.keys.disabled.clear()
         else:
             assert not (await made.client.call("DeleteTable", {"TableName": SECRET})).error
-        await until(made, lambda: all(member.node.log.size < SMALL["log_bytes_max"] for member in cluster.nodes), 30.0)
+        assert await until(lambda: all(member.node.log.size < SMALL["log_bytes_max"] for member in cluster.nodes), 30.0)
         assert await made.put(40)
         assert remedy != "enable the key" or "Item" in (await get(made, "late")).body
 
@@ -248,7 +248,7 @@ def test_a_replica_that_loses_its_keys_notices_a_hidden_row(kind):
             await restart([made.node(name)], power_lost=False)
         await asyncio.sleep(3.0)
         made.cluster.keys.cut_off.clear()
-        await until(made, lambda: made.node(name).node.upkeep.repairs.repaired, 60)
+        assert await until(lambda: made.node(name).node.upkeep.repairs.repaired, 60)
         assert not made.cluster.failures
 
     run(1, story)

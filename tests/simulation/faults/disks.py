@@ -14,6 +14,7 @@ import lmdb
 
 from tests.simulation.checkers.replicas import replicas_of, topology_of
 from tests.simulation.harness.stores import first_item_keys
+from tests.support.waiting import until
 from trizone.cluster.catalog.topology import PartitionState
 from trizone.storagenode.core.store_errors import StoreBroken
 from trizone.storagenode.replicas.hosted import HostedReplica
@@ -72,7 +73,7 @@ async def stop_then_power_loss(storm: Storm) -> None:
     """A node stops cleanly, and then its machine loses power: what it said to be whole has to be."""
     node = storm.node()
     node.stop_cleanly()
-    if await storm.cluster.until(lambda: node.down or storm.over, 4.0) and node.down:
+    if await until(lambda: node.down or storm.over, 4.0) and node.down:
         storm.cluster.trace.note(f"{node.name}, stopped, loses power")
         node.lose_power()
 
@@ -89,7 +90,7 @@ async def witness_forgets(storm: Storm) -> None:
     links |= missed
     await storm.last(0.05, 0.2)
     witness.fail_at("sync", 0, lasting=False)
-    if await storm.cluster.until(lambda: witness.down, 1.0) and not storm.over:
+    if await until(lambda: witness.down, 1.0) and not storm.over:
         witness.disk.fault = None
         witness.start()
         await storm.last(0.2, 0.7)

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any, Final
 from tests.simulation.faults.disks import unlucky_node
 from tests.simulation.faults.lost_writes import LOSSES, damage_newest_segment
 from tests.simulation.harness.cluster import CLUSTER_ID, SimulatedCluster
+from tests.support.waiting import until
 from trizone.cluster.net.transport import UnaryHandler
 from trizone.cluster.wire import admin_pb2
 
@@ -80,7 +81,7 @@ async def call_admin(cluster: SimulatedCluster, method: str, request: Any) -> by
         answer.append(await call(request.SerializeToString()))
 
     asked = member.process.start(ask(member.service._server.handlers.unary[method]))
-    await cluster.until(lambda: asked.done() or not member.up, 2.0)
+    await until(lambda: asked.done() or not member.up, 2.0)
     return answer[0] if answer else None
 
 

@@ -274,6 +274,15 @@ class NodeMember(Member):
         node = self.node
         return list(node.replicas) if node is not None and hasattr(node, "replicas") else []
 
+    def hosted_of(self, table: str) -> list[HostedReplica]:
+        """Return its replicas of one table, without those of indexes and internal tables."""
+        replicas = self.hosted_all()
+        found = self.node.topology.table_named(table) if replicas else None
+        if found is None:
+            return []
+        own = {each.id for each in self.node.topology.partitions.values() if each.table == found.id}
+        return [each for each in replicas if each.partition_id in own]
+
     def stop_cleanly(self) -> None:
         """Order the node to end as on SIGTERM; its process goes away once it has."""
         if self.node is not None and self.process is not None:
@@ -525,16 +534,6 @@ class SimulatedCluster:
         for member in self.members:
             if member.down:
                 member.start()
-
-    async def until(self, condition: Callable[[], bool], seconds: float, step: float = 0.01) -> bool:
-        """Wait for a condition, for so many virtual seconds at the most; whether it came true."""
-        loop = asyncio.get_running_loop()
-        deadline = loop.time() + seconds
-        while not condition():
-            if loop.time() >= deadline:
-                return False
-            await asyncio.sleep(step)
-        return True
 
     async def close(self) -> None:
         """Kill everything."""

@@ -11,6 +11,7 @@ from tests.simulation.harness.region_cluster import RegionCluster, RegionsNetwor
 from tests.simulation.harness.shape import Shape
 from tests.simulation.harness.trace import Trace
 from tests.support.simulated.virtual_loop import run_virtual
+from tests.support.waiting import until
 from trizone.cluster.catalog.topology import Topology
 
 EAST, WEST, SOUTH = "us-east-1", "eu-west-1", "sa-east-1"
@@ -43,9 +44,6 @@ class LinkedRegions:
         }
         self.clients = {name: SimulatedClient(cluster, f"{name}.client") for name, cluster in self.clusters.items()}
 
-    async def until(self, condition: Callable[[], object], seconds: float = TIMEOUT_S) -> None:
-        assert await self.clusters[EAST].until(lambda: bool(condition()), seconds, step=0.05)
-
     async def start(self) -> None:
         """Start every process that is down, and wait until all nodes report."""
 
@@ -59,7 +57,7 @@ class LinkedRegions:
 
         for cluster in self.clusters.values():
             cluster.start()
-        await self.until(lambda: all(map(ready, self.clusters.values())))
+        assert await until(lambda: all(map(ready, self.clusters.values())), step=0.05)
 
     def topology(self, region: str) -> Topology:
         service = self.clusters[region].auto_admin.service
@@ -84,7 +82,9 @@ class LinkedRegions:
             "BillingMode": "PAY_PER_REQUEST",
         }
         await self.call(region, "CreateTable", **plain | definition)
-        await self.until(lambda: (table := self.topology(region).table_named(TABLE)) and table.status == "ACTIVE")
+        assert await until(
+            lambda: (table := self.topology(region).table_named(TABLE)) and table.status == "ACTIVE", step=0.05
+        )
 
     async def update_replica(self, region: str, action: str, other: str) -> None:
         await self.call(region, "UpdateTable", ReplicaUpdates=[{action: {"RegionName": other}}])
@@ -94,7 +94,7 @@ class LinkedRegions:
         for other in list(self.clusters)[1:]:
             await self.update_replica(EAST, "Create", other)
         active = dict.fromkeys(self.clusters, "ACTIVE")
-        await self.until(lambda: all(self.states(region) == active for region in self.clusters))
+        assert await until(lambda: all(self.states(region) == active for region in self.clusters), step=0.05)
 
 
 def run(story: Callable[[LinkedRegions], Awaitable[None]], *names: str, **options: Any) -> None:

@@ -15,6 +15,7 @@ from tests.simulation.harness.cluster import NodeMember, SimulatedCluster
 from tests.simulation.harness.noticed import noticed_errors
 from tests.simulation.harness.shape import Shape
 from tests.support.simulated.virtual_loop import run_virtual
+from tests.support.waiting import until
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.snapshots.keeper import CHECK_INTERVAL_S, IDLE_CHECKS
 from trizone.storagenode.storage.store import SCHEMA
@@ -52,10 +53,10 @@ class SnapshotCluster:
         """Start everything and make the tables."""
         cluster = self.cluster
         cluster.start()
-        assert await cluster.until(lambda: all(router.ready for router in cluster.routers), 10.0)
+        assert await until(lambda: all(router.ready for router in cluster.routers), 10.0)
         service = cluster.auto_admin.service
         assert service is not None
-        assert await cluster.until(lambda: service.live_nodes == len(cluster.nodes), 10.0)
+        assert await until(lambda: service.live_nodes == len(cluster.nodes), 10.0)
         for table in tables:
             reply = await self.client.call(
                 "CreateTable",
@@ -102,16 +103,15 @@ class SnapshotCluster:
 
     async def settle(self, seconds: float = SETTLE_SECONDS) -> None:
         """Wait until every partition is led and its replicas have applied the same."""
-        assert await self.cluster.until(lambda: converged(self.cluster), seconds), describe(self.cluster)
+        assert await until(lambda: converged(self.cluster), seconds), describe(self.cluster)
 
     def node(self, name: str) -> NodeMember:
         """The member of this name."""
         return next(member for member in self.cluster.nodes if member.name == name)
 
-    def hosted(self, name: str) -> list[HostedReplica]:
-        """The replicas on a node; none while it is down."""
-        node = self.node(name).node
-        return [] if node is None else list(node.hosted_all())
+    def hosted(self, name: str, table: str = TABLE) -> list[HostedReplica]:
+        """Return a node's replicas of the test's table. It has none while it is down."""
+        return self.node(name).hosted_of(table)
 
     def check(self) -> None:
         """Replicas are equal row by row, and nothing acknowledged is missing. Once it is settled."""

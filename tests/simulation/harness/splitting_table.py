@@ -16,6 +16,7 @@ from tests.simulation.harness.agreed_log import watching
 from tests.simulation.harness.linked_regions import EAST, TABLE, TIMEOUT_S, LinkedRegions, run
 from tests.simulation.workloads.streams import StreamReader
 from tests.support.simulated.process import current_process
+from tests.support.waiting import until
 from trizone.cluster.catalog.topology import PartitionState
 from trizone.dynamo import codec
 from trizone.dynamo.values import load
@@ -92,7 +93,7 @@ class SplittingTable:
         cluster = self.regions.clusters[region]
         for _ in range(30):
             await order_split(cluster, f"job-{next(self._jobs)}", partition.table, partition.id, b"")
-            if await cluster.until(lambda: partition.id in cluster.agreed.seals, 2.0, step=0.002):
+            if await until(lambda: partition.id in cluster.agreed.seals, 2.0, step=0.002):
                 break
         leader = cluster.agreed.seals[partition.id].leader
         return next(
@@ -111,7 +112,9 @@ class SplittingTable:
             await asyncio.sleep(self.random.uniform(0.1, 1.5))
             await self.regions.start()
         topology = self.regions.topology
-        await self.regions.until(lambda: topology(region).partition(partition.id).state is not PartitionState.ACTIVE)
+        assert await until(
+            lambda: topology(region).partition(partition.id).state is not PartitionState.ACTIVE, step=0.05
+        )
         return [topology(region).partition(child) for child in topology(region).partition(partition.id).children]
 
     @contextmanager
@@ -150,7 +153,7 @@ class SplittingTable:
         A backfill sends a version again if its leader changed before it had verified its store.
         """
         cluster = self.regions.clusters[region]
-        await cluster.until(lambda: not any(wrong_indexes(cluster)), TIMEOUT_S, step=0.1)
+        await until(lambda: not any(wrong_indexes(cluster)), TIMEOUT_S, step=0.1)
         wrong = [*wrong_indexes(cluster), *repeated_index_rows(cluster)]
         assert not wrong, wrong
         for partition in self.partitions(region, index=True):

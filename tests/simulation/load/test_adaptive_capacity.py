@@ -13,6 +13,7 @@ from bench.heat import keys
 from tests.simulation.harness import cluster as simulated
 from tests.support.endpoint import new_table
 from tests.support.simulated.virtual_loop import run_virtual
+from tests.support.waiting import until
 from trizone.api.http.messages import HttpRequest
 from trizone.cluster.catalog.splits import split_summary
 from trizone.cluster.runtime.cpu import CpuUse
@@ -41,8 +42,8 @@ def run(story, write_units, **settings):
         cluster.auto_admin._settings = replace(cluster.auto_admin._settings, **settings)
         cluster.start()
         try:
-            assert await cluster.until(lambda: len(cluster.auto_admin.service.topology.nodes) == 3, 30)
-            assert await cluster.until(lambda: cluster.routers[0].ready, 30)
+            assert await until(lambda: len(cluster.auto_admin.service.topology.nodes) == 3, 30)
+            assert await until(lambda: cluster.routers[0].ready, 30)
             units = {"ReadCapacityUnits": 1, "WriteCapacityUnits": write_units}
             table = new_table("orders", "p:S", BillingMode="PROVISIONED", ProvisionedThroughput=units)
             assert await call(cluster, "CreateTable", **table) == 200
@@ -73,7 +74,7 @@ def test_twenty_hot_keys_of_one_partition_are_spread_over_two_leaders(cause, thr
         def leads_one(node):
             return any(hosted.serving and hosted.partition_id in hottest for hosted in node.hosted_all())
 
-        assert await cluster.until(lambda: sum(map(leads_one, cluster.nodes)) == 2, 15)
+        assert await until(lambda: sum(map(leads_one, cluster.nodes)) == 2, 15)
 
     run(story, 100, throttling=throttling, partition_write_units=8, partitions_per_provisioned_table=2)
 

@@ -7,6 +7,7 @@ import pytest
 
 from tests.simulation.harness.linked_regions import EAST, TABLE
 from tests.simulation.harness.splitting_table import run_splitting
+from tests.support.waiting import until
 from trizone.dynamo.errors import ApiError
 from trizone.router.streams.identifiers import HORIZON
 from trizone.router.streams.shards import read_shard
@@ -44,7 +45,7 @@ class Waiter:
         head, leader = (await self.read(HORIZON, 100)).next, self.leader.node
         before = len(leader.stream_waits)
         tasks = [asyncio.create_task(self.read(head, 0, wait_ms)) for _ in range(count)]
-        assert await self.cluster.until(lambda: len(leader.stream_waits) == before + count, 1, 0.001)
+        assert await until(lambda: len(leader.stream_waits) == before + count, 1, 0.001)
         return tasks[0] if count == 1 else asyncio.gather(*tasks)
 
 
@@ -102,7 +103,7 @@ def test_a_wait_is_released(event):
                 cluster.network.cut(leader.name, node.name)
         else:
             waiter.router.router.triggers.context.executor.abandon()
-        assert await cluster.until(lambda: not len(leader.node.stream_waits), 3)
+        assert await until(lambda: not len(leader.node.stream_waits), 3)
         if event in ("hand over", "isolate"):
             await asyncio.sleep(3)
             await table.write([0])

@@ -11,6 +11,7 @@ from tests.simulation.harness.cluster import SimulatedCluster
 from tests.simulation.harness.shape import Shape
 from tests.support.endpoint import new_table
 from tests.support.simulated.virtual_loop import run_virtual
+from tests.support.waiting import until
 from trizone.api.http.messages import HttpRequest
 
 pytestmark = pytest.mark.extended
@@ -53,8 +54,8 @@ def run(story, write_units, partitions=1, routers=1, auto_admins=1, **settings):
             )
         cluster.start()
         try:
-            assert await cluster.until(lambda: len(cluster.auto_admin.service.topology.nodes) == 3, 30)
-            assert await cluster.until(lambda: all(router.ready for router in cluster.routers), 30)
+            assert await until(lambda: len(cluster.auto_admin.service.topology.nodes) == 3, 30)
+            assert await until(lambda: all(router.ready for router in cluster.routers), 30)
             orders = Orders(cluster)
             billing = {"BillingMode": "PROVISIONED", **throughput(write_units)} if write_units else {}
             table = new_table("orders", "p:S", **billing)

@@ -18,6 +18,7 @@ from tests.simulation.harness.replicas import damage_snapshots
 from tests.simulation.harness.snapshot_cluster import TABLE, run
 from tests.simulation.harness.stores import first_item_keys
 from tests.simulation.splits.steps import active, split
+from tests.support.waiting import until
 from trizone.storagenode.log.index import segment_and_offset
 from trizone.storagenode.state.commands.indexes import encode_read
 
@@ -83,9 +84,6 @@ class Scene:
     def hosted(self, member):
         return next((each for each in member.hosted_all() if each.partition_id == self.partition), None)
 
-    async def until(self, condition):
-        assert await self.cluster.until(condition, 30, 0.05), describe(self.cluster)
-
     async def prepare(self):
         await self._cast()
         await self._write_history()
@@ -99,13 +97,15 @@ class Scene:
             await world.write(KEYS, keys=KEYS)
             (parent,) = active(world)
             await split(world, parent)
-            await self.until(lambda: not any(each.node.hosted(parent.id) for each in self.cluster.nodes))
+            assert await until(
+                lambda: not any(each.node.hosted(parent.id) for each in self.cluster.nodes), step=0.05
+            ), describe(self.cluster)
             await world.settle()
         self.partition = active(world)[0].id
         members = [each for each in self.cluster.nodes if self.hosted(each)]
         if kind == "log replica":
             await next(each for each in members if each.name.startswith("node-b")).crash()
-            await self.until(self._has_log_replica)
+            assert await until(self._has_log_replica, step=0.05), describe(self.cluster)
             members = [each for each in self.cluster.nodes if self.hosted(each)]
         members.sort(key=lambda each: (not self.hosted(each).serving, self.hosted(each).replica.log_only))
         self.third, self.x, self.y = members
@@ -134,7 +134,9 @@ class Scene:
             assert await self.x.process.start(self.x.node.snapshots.copier.take(hosted))
         self.x.node.snapshots.trimmer.fullness = lambda: 1.0  # it keeps no entries for others
         self.x.process.call(self.x.node.snapshots.trimmer.trim)
-        await self.until(lambda: self.hosted(self.x).replica.first_position > shared + 3)
+        assert await until(lambda: self.hosted(self.x).replica.first_position > shared + 3, step=0.05), describe(
+            self.cluster
+        )
         self.damaged_position = self.hosted(self.x).replica.last_position + 2
         if self.state.damaged_log:
             await self._fill_segments()  # a start would refuse damage in the newest segment
@@ -158,11 +160,13 @@ class Scene:
 
     async def _lead(self, member):
         members = (self.third, self.x, self.y)
-        await self.until(lambda: sum(self.hosted(each).serving for each in members) == 1)
+        assert await until(lambda: sum(self.hosted(each).serving for each in members) == 1, step=0.05), describe(
+            self.cluster
+        )
         current = next(each for each in members if self.hosted(each).serving)
         if current is not member:
             current.process.call(current.node.hand_overs.to, self.hosted(current), self.hosted(member).replica.replica)
-            await self.until(lambda: self.hosted(member).serving)
+            assert await until(lambda: self.hosted(member).serving, step=0.05), describe(self.cluster)
 
     async def _diverge(self, entries):
         """Let Y log entries as a leader that nobody hears, while the others go on in a later epoch."""
@@ -170,7 +174,7 @@ class Scene:
         self._isolate(self.y)
         for _ in range(entries):
             self.y.process.call(self.hosted(self.y).propose, encode_read({}))
-        await self.until(lambda: not self.hosted(self.y).serving)
+        assert await until(lambda: not self.hosted(self.y).serving, step=0.05), describe(self.cluster)
         await self._lead(self.third)
 
     async def _break(self):
@@ -196,7 +200,7 @@ class Scene:
         if state.store not in ("intact", "lost"):
             flip_row(self.hosted(x))
         if "known" in state.store:
-            await self.until(lambda: x.node.upkeep.scrub.damaged_rows)
+            assert await until(lambda: x.node.upkeep.scrub.damaged_rows, step=0.05), describe(self.cluster)
             await asyncio.sleep(0.5)
         await self._stop(x, loses_store="lost" in state.store)
         self.cluster.network.mend()
@@ -245,7 +249,7 @@ class Scene:
             assert epoch in (None, self.committed.get(position, epoch)), "a diverged entry is committed"
 
     async def check_recovery(self):
-        assert await self.cluster.until(self.serves, RECOVERY_S, 0.25), f"it stalls: {describe(self.cluster)}"
+        assert await until(self.serves, RECOVERY_S, 0.25), f"it stalls: {describe(self.cluster)}"
         await self.world.check_items()
         assert await self.world.put(KEYS)
 

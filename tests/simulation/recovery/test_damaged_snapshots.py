@@ -5,10 +5,12 @@ from unittest.mock import patch
 
 import pytest
 
+from tests.simulation.checkers.replicas import describe
 from tests.simulation.harness.replicas import follower, installed, leader
 from tests.simulation.harness.snapshot_cluster import TABLE, run
 from tests.simulation.recovery.survivors import SETTINGS, Scene, Survivors, flip_row
 from tests.support.tiers import tiered
+from tests.support.waiting import until
 from trizone.storagenode.core.store_errors import StoreBroken
 from trizone.storagenode.snapshots.walking import RowsDamaged
 from trizone.storagenode.storage import layout
@@ -70,11 +72,11 @@ async def with_trimmed_leader(world):
     return world.node(leader(world)), world.node(follower(world))
 
 
-async def replace_disk(world, member):
+async def replace_disk(member):
     await member.crash(power_lost=True)
     member.lose_disk()
     member.start()
-    assert await world.cluster.until(lambda: member.node.address, 5, 0.001)
+    assert await until(lambda: member.node.address, 5, 0.001)
 
 
 @pytest.mark.parametrize("flaw", tiered(["an item"], slow=FLAWS))
@@ -83,8 +85,8 @@ def test_an_idle_leader_replaces_a_snapshot_that_its_follower_rejects(flaw):
         source, other = await with_trimmed_leader(world)
         await take_flawed(source, flaw)
         taken = source.node.snapshots.copier.taken
-        await replace_disk(world, other)
-        assert await world.cluster.until(lambda: installed(world, other.name), 30, 0.5)
+        await replace_disk(other)
+        assert await until(lambda: installed(world, other.name), 30, 0.5)
         assert source.node.snapshots.copier.taken == taken + 1
         await world.settle()
         world.check()
@@ -101,8 +103,8 @@ def test_a_store_whose_own_row_is_damaged_is_repaired_instead_of_copied(name):
         hosted.store._on_disk().write(lambda writing: writing.put(key, writing.get(key)[::-1]), lambda: None)
         assert not await take(source)
         assert hosted.health.is_damaged
-        await replace_disk(world, other)
-        assert await world.cluster.until(lambda: installed(world, other.name), 30, 0.5)
+        await replace_disk(other)
+        assert await until(lambda: installed(world, other.name), 30, 0.5)
         await world.settle()
         await world.check_items()
 
@@ -113,10 +115,10 @@ def test_a_source_keeps_an_intact_snapshot_that_its_follower_rejects():
     async def story(world):
         source, other = await with_trimmed_leader(world)
         taken = source.node.snapshots.copier.taken
-        await replace_disk(world, other)
+        await replace_disk(other)
         with patch.object(other.node.snapshots.copier, "restore", side_effect=RowsDamaged("bad memory")) as restore:
-            assert await world.cluster.until(lambda: restore.called, 30, 0.5)
-        assert await world.cluster.until(lambda: installed(world, other.name), 30, 0.5)
+            assert await until(lambda: restore.called, 30, 0.5)
+        assert await until(lambda: installed(world, other.name), 30, 0.5)
         assert source.node.snapshots.copier.taken == taken
 
     run(5, story)
@@ -127,7 +129,7 @@ def test_a_source_replaces_it_without_a_leader_too(store):
     async def story(world):
         scene = Scene(world, Survivors(store=store, y_store="intact"))
         await scene.prepare()
-        await scene.until(lambda: scene.y.node.address)
+        assert await until(lambda: scene.y.node.address, step=0.05), describe(scene.cluster)
         await take_flawed(scene.y, "an item")
         await scene.check_recovery()
         assert scene.y.node.snapshots.copier.taken == 2

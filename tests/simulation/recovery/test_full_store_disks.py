@@ -11,6 +11,7 @@ import pytest
 from tests.simulation.harness.replicas import follower
 from tests.simulation.harness.snapshot_cluster import TABLE, run
 from tests.support.tiers import tiered
+from tests.support.waiting import until
 from trizone.storagenode.replicas.health import Damage
 
 OPERATIONS = ("open", "make_directory", "rename", "remove", "sync_directory")
@@ -47,17 +48,15 @@ def test_every_step_survives_a_full_disk(cause):
         for skipped in count():
             await world.write(1, keys=3)
             await world.settle()
-            assert await world.cluster.until(
-                lambda: hosted.store.checkpoints and hosted.store.checkpoints.is_current, 30, 0.1
-            )
+            assert await until(lambda: hosted.store.checkpoints and hosted.store.checkpoints.is_current, 30, 0.1)
             with FullOnce(member, skipped) as full:
                 if cause == "compaction":
                     await member.process.start(member.node.snapshots.copier.take(hosted, lambda _: True))
                 else:
                     fault = Damage.ROW if cause == "repair" else Damage.DIVERGED
                     member.process.call(hosted.events.damaged, hosted, fault, "a bit flipped")
-                    assert await world.cluster.until(lambda: hosted.health.is_damaged, 1, 0.00001)
-                    await world.cluster.until(lambda: not hosted.health.is_damaged, 30, 0.1)
+                    assert await until(lambda: hosted.health.is_damaged, 1, 0.00001)
+                    await until(lambda: not hosted.health.is_damaged, 30, 0.1)
             assert not world.cluster.failures, skipped
             assert not hosted.health.is_damaged, skipped
             if full.left >= 0:
@@ -82,18 +81,18 @@ def test_the_swap_of_a_recorded_snapshot_waits_a_while_for_space(then):
         node, (hosted,) = member.node, member.hosted_all()
         with patch.object(member.store_disk, "rename", side_effect=OSError(errno.ENOSPC, "full")) as rename:
             member.process.call(hosted.events.damaged, hosted, Damage.DIVERGED, "a bit flipped")
-            assert await world.cluster.until(lambda: rename.called, 30, 0.1)
+            assert await until(lambda: rename.called, 30, 0.1)
             await world.write(3)
             await asyncio.sleep(3)
             assert node.tasks.error is None
             if then == "a drop":
                 await world.client.call("DeleteTable", {"TableName": TABLE})
-                assert await world.cluster.until(lambda: not node.snapshots.copier.bulk.locked(), 10, 0.1)
+                assert await until(lambda: not node.snapshots.copier.bulk.locked(), 10, 0.1)
                 assert node.tasks.error is None
                 return
             if then == "no space":
                 member.disk_fails = True
-                assert await world.cluster.until(lambda: member.down, 40, 0.5)
+                assert await until(lambda: member.down, 40, 0.5)
         if member.down:
             member.start()
         await world.settle()

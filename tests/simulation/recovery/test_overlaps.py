@@ -9,6 +9,7 @@ from tests.simulation.harness.snapshot_cluster import TABLE, run
 from tests.simulation.recovery.threads import Gate
 from tests.simulation.splits.steps import active, order
 from tests.support.tiers import tiered
+from tests.support.waiting import until
 from trizone.storagenode.replicas.health import WHOLE, Damage
 from trizone.storagenode.storage.lmdb_store import LmdbStore
 from trizone.storagenode.storage.lmdb_stores import LmdbStores
@@ -39,9 +40,6 @@ class Overlap:
         self.gate = Gate()
         self.may_encrypt = self.is_splitting = False
 
-    async def until(self, condition):
-        assert await self.world.cluster.until(condition, 40, 0.05), self.world.cluster.failures
-
     async def prepare(self, *, with_keys):
         world, may_rewrite = self.world, encrypting._may_rewrite
         self.monkeypatch.setattr(encrypting, "_may_rewrite", lambda hosted: self.may_encrypt and may_rewrite(hosted))
@@ -53,7 +51,9 @@ class Overlap:
                 await member.crash()
             world.cluster.start()
             await world.settle()
-            await self.until(lambda: world.hosted("node-a")[0].partition.schema.encryption)
+            assert await until(lambda: world.hosted("node-a")[0].partition.schema.encryption, 40, step=0.05), (
+                self.world.cluster.failures
+            )
         await world.settle()
         self.member = next(each for each in reversed(world.cluster.nodes) if not each.leads)
         (self.partition,) = active(world)
@@ -113,7 +113,7 @@ class Overlap:
         tasks, cancel = self.member.node.tasks, self.member.node.tasks.cancel
         tasks.cancel = lambda: (cancel(), self.gate.open(waits=False))
         self.member.stop_cleanly()
-        await self.until(lambda: self.member.down)
+        assert await until(lambda: self.member.down, 40, step=0.05), self.world.cluster.failures
         self.gate.open()
         self.member.start()
 
@@ -144,7 +144,7 @@ def test_both_end_with_equal_replicas_and_no_leftovers(monkeypatch, case):
         overlap.hold_at(step, first)
         try:
             await getattr(overlap, first)()
-            await overlap.until(lambda: overlap.gate.held)
+            assert await until(lambda: overlap.gate.held, 40, step=0.05), overlap.world.cluster.failures
             await world.write(3, keys=KEYS)
             await getattr(overlap, second)()
             await asyncio.sleep(2)
@@ -152,11 +152,11 @@ def test_both_end_with_equal_replicas_and_no_leftovers(monkeypatch, case):
             overlap.gate.open()
         await asyncio.sleep(1)
         if second == "drop":
-            await overlap.until(overlap.is_gone)
+            assert await until(overlap.is_gone, 40, step=0.05), overlap.world.cluster.failures
             assert not overlap.member.disk.list("data/snapshots")
         else:
             await world.write(3, keys=KEYS)
-            await overlap.until(overlap.is_done)
+            assert await until(overlap.is_done, 40, step=0.05), overlap.world.cluster.failures
             await world.settle()
             world.check()
             await overlap.member.crash(power_lost=True)

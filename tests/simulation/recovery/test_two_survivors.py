@@ -10,6 +10,7 @@ from tests.simulation.harness.snapshot_cluster import run
 from tests.simulation.mutants.survivors import source_ignores_the_askers_commit, source_ignores_the_commits_epoch
 from tests.simulation.recovery.survivors import SETTINGS, Scene, Survivors, judge
 from tests.support.tiers import tiered
+from tests.support.waiting import until
 
 STORES = ("intact", "lost", "flipped", "flipped, known", "known, lost")
 LOGS = ("equal", "X longer", "Y longer", "Y far behind", "Y diverged", "Y diverged early")
@@ -76,7 +77,7 @@ def test_a_survivor_that_cannot_trust_the_end_of_its_log_does_not_vote():
         scene.flip_entry(scene.y, scene.hosted(scene.y).replica.last_position)
         await scene.y.crash()
         scene.y.start()
-        assert not await world.cluster.until(lambda: scene.x.leads, 5, 0.1)
+        assert not await until(lambda: scene.x.leads, 5, 0.1)
         assert "is corrupt" in world.cluster.failures[0]
 
     run(5, story, **SETTINGS)

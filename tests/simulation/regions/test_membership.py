@@ -6,6 +6,7 @@ import pytest
 
 from tests.simulation.harness.linked_regions import EAST, SOUTH, TIMEOUT_S, WEST, LinkedRegions, run
 from tests.simulation.harness.region_cluster import RegionCluster
+from tests.support.waiting import until
 from trizone.replicator.membership import REMOVAL_TIMEOUT_S
 from trizone.replicator.tombstones import REDELIVERY_DELAY_S
 
@@ -21,12 +22,12 @@ def test_replicas_come_and_go_whichever_auto_admin_leads() -> None:
         for _ in range(2):  # two different leaders, so at least one is not the first member
             for cluster in regions.clusters.values():
                 await cluster.auto_admin.crash()
-            await regions.until(lambda: all(map(has_leader, regions.clusters.values())))
+            assert await until(lambda: all(map(has_leader, regions.clusters.values())), step=0.05)
             await regions.start()
             await regions.replicate()
             assert (await regions.call(WEST, "Scan", ConsistentRead=True))["Items"] == [item]
             await regions.update_replica(EAST, "Delete", WEST)
-            await regions.until(lambda: regions.states(WEST) is None)
+            assert await until(lambda: regions.states(WEST) is None, step=0.05)
 
     run(story, EAST, WEST, auto_admins=3)
 
@@ -48,7 +49,7 @@ async def disconnect(regions: LinkedRegions, region: str) -> None:
 
 async def delete(regions: LinkedRegions, region: str) -> None:
     await regions.call(region, "DeleteTable")
-    await regions.until(lambda: regions.states(region) is None)
+    assert await until(lambda: regions.states(region) is None, step=0.05)
 
 
 @pytest.mark.parametrize("others", [(WEST,), (WEST, SOUTH)])
@@ -60,7 +61,7 @@ def test_delete_table_right_after_a_removal_deletes_the_replicas(others: tuple[s
             await regions.update_replica(EAST, "Delete", other)
         await regions.call(EAST, "DeleteTable")
         await regions.start()
-        await regions.until(lambda: all(regions.states(region) is None for region in regions.clusters))
+        assert await until(lambda: all(regions.states(region) is None for region in regions.clusters), step=0.05)
 
     run(story, EAST, *others)
 
@@ -70,12 +71,14 @@ def test_a_region_that_was_away_learns_of_its_removal_after_the_table_is_gone() 
         await replicated(regions)
         await disconnect(regions, WEST)
         await regions.update_replica(EAST, "Delete", WEST)
-        await regions.until(lambda: regions.states(EAST) == {EAST: "ACTIVE", WEST: "REMOVED"}, 2 * REMOVAL_TIMEOUT_S)
+        assert await until(
+            lambda: regions.states(EAST) == {EAST: "ACTIVE", WEST: "REMOVED"}, 2 * REMOVAL_TIMEOUT_S, step=0.05
+        )
         await delete(regions, EAST)
         for member in regions.clusters[EAST].members:
             await member.crash(power_lost=True)
         await regions.start()
-        await regions.until(lambda: regions.states(WEST) is None)
+        assert await until(lambda: regions.states(WEST) is None, step=0.05)
 
     run(story, EAST, WEST)
 
@@ -86,7 +89,7 @@ def test_a_replica_that_is_deleted_while_disconnected_leaves_the_others_their_ta
         await disconnect(regions, EAST)
         await delete(regions, WEST)
         await regions.start()
-        await regions.until(lambda: regions.states(EAST) == {EAST: "ACTIVE", WEST: "REMOVED"})
+        assert await until(lambda: regions.states(EAST) == {EAST: "ACTIVE", WEST: "REMOVED"}, step=0.05)
 
     run(story, EAST, WEST)
 
@@ -110,7 +113,8 @@ def test_a_new_table_of_the_same_name_replaces_the_old_replica_and_outlives_the_
 
 
 async def tombstones_dropped(regions: LinkedRegions) -> None:
-    await regions.until(
+    assert await until(
         lambda: not any(regions.topology(region).tombstones for region in regions.clusters),
         REDELIVERY_DELAY_S + TIMEOUT_S,
+        step=0.05,
     )

@@ -7,6 +7,7 @@ import pytest
 
 from tests.simulation.faults.journals import order_detach, owned_journals
 from tests.simulation.harness.linked_regions import EAST, SOUTH, TABLE, WEST, run
+from tests.support.waiting import until
 from trizone.dynamo.errors import OUTCOME_UNKNOWN
 from trizone.replication.messages import AppendReply
 from trizone.replicator.membership import LOST_TIMEOUT_S
@@ -31,11 +32,13 @@ def table_in(regions, region, name=TABLE):
 async def make_strong(regions, *replicas, witness=None, name=TABLE):
     await regions.start()
     await regions.create(EAST, TableName=name)
-    await regions.until(lambda: table_in(regions, EAST, name).status == "ACTIVE")
+    assert await until(lambda: table_in(regions, EAST, name).status == "ACTIVE", step=0.05)
     members = updates("Create", *replicas, witness=witness)
     await regions.call(EAST, "UpdateTable", TableName=name, MultiRegionConsistency="STRONG", **members)
-    await regions.until(lambda: table_in(regions, EAST, name).journal.state == "ACTIVE")
-    await regions.until(lambda: all(table_in(regions, each, name).journal.state == "ACTIVE" for each in replicas))
+    assert await until(lambda: table_in(regions, EAST, name).journal.state == "ACTIVE", step=0.05)
+    assert await until(
+        lambda: all(table_in(regions, each, name).journal.state == "ACTIVE" for each in replicas), step=0.05
+    )
 
 
 async def put(regions, region, name, text="", table=TABLE):
@@ -58,12 +61,12 @@ async def lose(regions, *names):
 
 async def dissolve(regions, region, *replicas, witness=None):
     await regions.call(region, "UpdateTable", **updates("Delete", *replicas, witness=witness))
-    await regions.until(lambda: table_in(regions, region).journal is None)
+    assert await until(lambda: table_in(regions, region).journal is None, step=0.05)
 
 
 async def detach(regions, region):
     await order_detach(regions.clusters[region], TABLE)
-    await regions.until(lambda: table_in(regions, region).journal is None)
+    assert await until(lambda: table_in(regions, region).journal is None, step=0.05)
 
 
 @pytest.mark.slow
@@ -73,13 +76,13 @@ def test_after_one_region_is_lost_the_dissolved_table_has_its_writes_and_takes_e
         assert not await put(regions, EAST, "a")
         await lose(regions, EAST)
         await dissolve(regions, WEST, EAST, SOUTH)
-        await regions.until(lambda: regions.states(WEST)[SOUTH] == "REMOVED")
+        assert await until(lambda: regions.states(WEST)[SOUTH] == "REMOVED", step=0.05)
         await regions.call(WEST, "PutItem", Item={"id": {"S": "b"}})
         await regions.update_replica(WEST, "Create", SOUTH)
-        await regions.until(lambda: regions.states(WEST)[SOUTH] == "ACTIVE")
+        assert await until(lambda: regions.states(WEST)[SOUTH] == "ACTIVE", step=0.05)
         assert await ids(regions, SOUTH) == "ab"
         await regions.start()
-        await regions.until(lambda: table_in(regions, EAST) is None)
+        assert await until(lambda: table_in(regions, EAST) is None, step=0.05)
         assert await ids(regions, WEST) == "ab"
 
     run(story, *REGIONS)
@@ -156,7 +159,9 @@ def test_a_full_journal_refuses_only_the_writes_of_tables_that_wait_for_a_region
             await dissolve(regions, EAST, WEST, SOUTH)
         else:
             await regions.start()
-            await regions.until(lambda: not any(each.is_held_back for each in owned_journals(regions.clusters[EAST])))
+            assert await until(
+                lambda: not any(each.is_held_back for each in owned_journals(regions.clusters[EAST])), step=0.05
+            )
         await regions.call(EAST, "PutItem", Item={"id": {"S": "e"}})
         assert await ids(regions, EAST if dissolves else SOUTH) == "abce"
 
@@ -172,13 +177,13 @@ def test_reads_deletes_and_dissolving_work_when_all_disks_are_full():
         nodes = [node for cluster in regions.clusters.values() for node in cluster.nodes]
         for node in nodes:
             node.disk.fill(0)
-        await regions.until(lambda: all(each.node.short_of_space for each in nodes))
+        assert await until(lambda: all(each.node.short_of_space for each in nodes), step=0.05)
         await asyncio.sleep(2)
         assert "short of disk space" in await put(regions, WEST, "d")
         await regions.call(WEST, "DeleteItem", Key={"id": {"S": "a"}})
         assert [await ids(regions, region) for region in REGIONS] == ["bc"] * 3
         await dissolve(regions, EAST, WEST, SOUTH)
-        await regions.until(lambda: table_in(regions, WEST) is table_in(regions, SOUTH) is None)
+        assert await until(lambda: table_in(regions, WEST) is table_in(regions, SOUTH) is None, step=0.05)
         assert await ids(regions, EAST) == "bc"
 
     run(story, *REGIONS, settings={"disk_reserve_bytes": 1 << 20})
@@ -191,7 +196,7 @@ def test_a_region_with_room_stops_writing_while_the_other_two_are_full():
         nodes = [node for name in (WEST, SOUTH) for node in regions.clusters[name].nodes]
         for node in nodes:
             node.disk.fill(0)
-        await regions.until(lambda: all(each.node.short_of_space for each in nodes))
+        assert await until(lambda: all(each.node.short_of_space for each in nodes), step=0.05)
         await asyncio.sleep(2)
         assert not await put(regions, EAST, "b")
         await asyncio.sleep(2)
@@ -200,7 +205,7 @@ def test_a_region_with_room_stops_writing_while_the_other_two_are_full():
         assert [await ids(regions, region) for region in REGIONS] == ["b"] * 3
         for node in regions.clusters[WEST].nodes:
             node.disk.capacity = None
-        await regions.until(lambda: not owned_journals(regions.clusters[EAST])[0].status().trouble)
+        assert await until(lambda: not owned_journals(regions.clusters[EAST])[0].status().trouble, step=0.05)
         assert not await put(regions, EAST, "d")
 
     run(story, *REGIONS, settings={"disk_reserve_bytes": 1 << 20})
@@ -215,10 +220,10 @@ def test_a_detached_region_that_adds_and_removes_a_lost_one_does_not_delete_its_
         await detach(regions, EAST)
         await regions.update_replica(EAST, "Create", WEST)
         await regions.update_replica(EAST, "Delete", WEST)
-        await regions.until(lambda: regions.states(EAST)[WEST] == "REMOVED", 60)
+        assert await until(lambda: regions.states(EAST)[WEST] == "REMOVED", 60, step=0.05)
         await regions.call(EAST, "DeleteTable")
         await regions.start()
-        await regions.until(lambda: not regions.topology(EAST).tombstones, 90)
+        assert await until(lambda: not regions.topology(EAST).tombstones, 90, step=0.05)
         assert await ids(regions, WEST) == "a"
 
     run(story, *REGIONS)
@@ -230,14 +235,14 @@ def test_a_region_catches_up_after_late_rejections_that_point_before_the_trimmed
         assert not await put(regions, EAST, "a")
         voter = owned_journals(regions.clusters[EAST])[0].open.voter
         core = voter.core
-        await regions.until(lambda: core.first_position > 1)
+        assert await until(lambda: core.first_position > 1, step=0.05)
         peer = core.leading.peers[0]
         with patch.object(JournalVoter, "_send"):  # the probes are lost
             for _ in range(3):
                 voter._acknowledged(AppendReply(peer, core.replica, core.epoch, False, 0), voter._clock.boottime())
         assert core.sending.installing_peers == (peer,)
         assert not await put(regions, EAST, "b")
-        await regions.until(lambda: core.match_of(peer) == core.last_position)
+        assert await until(lambda: core.match_of(peer) == core.last_position, step=0.05)
         assert [await ids(regions, region) for region in REGIONS] == ["ab"] * 3
 
     run(story, *REGIONS)

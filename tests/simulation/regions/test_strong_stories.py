@@ -7,6 +7,7 @@ import pytest
 
 from tests.simulation.faults.journals import order_detach, owned_journals
 from tests.simulation.harness.linked_regions import EAST, SOUTH, TABLE, WEST, run
+from tests.support.waiting import until
 from trizone.cluster.clients.changes import CatalogChanges
 from trizone.cluster.requests.call import StalePlanError
 from trizone.cluster.requests.executor import Executor
@@ -35,7 +36,7 @@ async def strong_table(regions):
     await regions.create(EAST)
     await regions.clients[EAST].call("UpdateTable", STRONG)
     active = dict.fromkeys(regions.clusters, "ACTIVE")
-    await regions.until(lambda: all(regions.states(region) == active for region in regions.clusters))
+    assert await until(lambda: all(regions.states(region) == active for region in regions.clusters), step=0.05)
 
 
 def put(regions, region, name, **more):
@@ -51,7 +52,7 @@ def journal_of(regions, region):
 async def test_a_batch_that_is_planned_again_writes_its_strong_members_once(regions):
     await strong_table(regions)
     await regions.create(EAST, TableName="plain")
-    await regions.until(lambda: regions.topology(EAST).table_named("plain").status == "ACTIVE")
+    assert await until(lambda: regions.topology(EAST).table_named("plain").status == "ACTIVE", step=0.05)
     submit, stale = Executor.submit, [StalePlanError()]
 
     def stale_once(executor, call, done):
@@ -106,7 +107,7 @@ async def test_a_region_that_cannot_apply_does_not_flush_in_a_loop(regions):
         flushes.append(store is log.store)
         await flush(store, *arguments, **options)
 
-    await regions.until(lambda: log.applied and log.store.head.first > log.applied)
+    assert await until(lambda: log.applied and log.store.head.first > log.applied, step=0.05)
     log.trim_to = log.applied + 1_000  # as after a restart, whose saved position is behind the one that it reported
     with patch.object(JournalStore, "flush", counted):
         await asyncio.sleep(5)
@@ -134,9 +135,9 @@ async def test_a_replica_is_detached_when_the_survivor_is_lost_before_it_has_fin
     assert not (await put(regions, WEST, "a")).error
     with patch.object(journal.OwnedJournal, "_survive", lambda _: asyncio.sleep(0)):
         await regions.call(WEST, "UpdateTable", ReplicaUpdates=[{"Delete": {"RegionName": to}} for to in (EAST, SOUTH)])
-        await regions.until(lambda: journal_of(regions, EAST).open.survivor)
+        assert await until(lambda: journal_of(regions, EAST).open.survivor, step=0.05)
         await regions.clusters[WEST].close()
     assert f"it stays in {WEST}" in (await put(regions, EAST, "b")).body["message"]
     await order_detach(regions.clusters[EAST], TABLE)
-    await regions.until(lambda: not regions.topology(EAST).table_named(TABLE).journal)
+    assert await until(lambda: not regions.topology(EAST).table_named(TABLE).journal, step=0.05)
     assert (await regions.call(EAST, "Scan", ConsistentRead=True))["Items"] == [{"id": {"S": "a"}}]

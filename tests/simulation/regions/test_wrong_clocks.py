@@ -12,6 +12,7 @@ from tests.simulation.harness.linked_regions import EAST, TABLE, WEST, run
 from tests.simulation.mutants.stamps import STAMP_MUTANTS
 from tests.support.samples.regional import tombstones
 from tests.support.simulated.machine import START_OF_TIME
+from tests.support.waiting import until
 from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.features import Feature
 
@@ -67,7 +68,7 @@ async def split(regions):
     table = regions.topology(EAST).table_named(TABLE).id
     (partition,) = regions.topology(EAST).partitions_of(table)
     await order_split(regions.clusters[EAST], "split", table, partition.id, b"")
-    await regions.until(lambda: len(regions.topology(EAST).partitions_of(table)) == 2)
+    assert await until(lambda: len(regions.topology(EAST).partitions_of(table)) == 2, step=0.05)
 
 
 async def assert_that_the_later_write_wins(regions):
@@ -147,12 +148,12 @@ def test_early_expiry_stays_in_its_region_until_the_clocks_are_corrected():
         await assert_everywhere(regions, "a", "saved")
         (link,) = east.replicators[0].replicator.table_links()
         await shift(east.members, YEAR_S)
-        await regions.until(lambda: link.to_wire(true_time()).parked)
+        assert await until(lambda: link.to_wire(true_time()).parked, step=0.05)
         await asyncio.sleep(3)
         assert (await stored(EAST), await stored(WEST)) == ([], [saved])
 
         await shift(east.members, -YEAR_S)
-        await regions.until(lambda: not link.to_wire(true_time()).parked)
+        assert await until(lambda: not link.to_wire(true_time()).parked, step=0.05)
         assert await stored(WEST) == []
         await regions.call(WEST, "PutItem", Item=saved)
         await assert_everywhere(regions, "a", "saved")

@@ -48,7 +48,6 @@ def test_a_stream_of_catalog_changes_holds_up_no_plan(event):
     assert not Busy(1, ScalePlan(nodes=9, partitions_per_node=3, events=("cold start", "idle", event))).run().violations
 
 
-@pytest.mark.usefixtures("ledger_on_first_use")
 def test_a_node_links_only_to_its_peers_and_starts_with_its_own_catalog():
     linked, connect = Counter(), Peers._connect
 
@@ -59,7 +58,9 @@ def test_a_node_links_only_to_its_peers_and_starts_with_its_own_catalog():
     with patch.object(Peers, "_connect", counting):
         run = Scale(1, ScalePlan(nodes=75, partitions_per_node=1, events=("cold start",))).run()
     assert not run.violations
-    assert 2 <= len(linked) <= 6, "two for each of its three replicas"
+    groups = [{place.node for place in each.replicas} for each in run._groups.topology.partitions.values()]
+    own = run._groups.real.id
+    assert set(linked) == {node for group in groups if own in group for node in group} - {own}
     assert run.measured["cold start"].costs["node"].catalog_bytes < 1_000, "the whole catalog has 10 KB"
 
 

@@ -35,6 +35,7 @@ from tests.simulation.scenarios.scenario import (
 from tests.simulation.workloads.bank import ACCOUNTS, RECEIPTS, BankWorkload, account, table_definition
 from tests.simulation.workloads.duty import Duty, DutyWorkload
 from tests.simulation.workloads.transactions import RandomTransactions, TransactionHistory, keys_of
+from tests.support.waiting import until
 from trizone.scenario.checkers.bank import Bank, bank_violations
 
 FREE_SECONDS = 5.0
@@ -144,7 +145,7 @@ class BankScenario(Scenario):
 
     async def look(self) -> None:
         cluster = self.cluster
-        if not await cluster.until(lambda: not marks_left(cluster), FREE_SECONDS):
+        if not await until(lambda: not marks_left(cluster), FREE_SECONDS):
             raise Failed(f"items stay marked: {marks_left(cluster)}")
         await self.settled(SERVES_AGAIN_SECONDS)
         first = self._shares[0]
@@ -177,5 +178,5 @@ async def start(cluster: SimulatedCluster, client: SimulatedClient) -> None:
     """Start everything and make the bank's tables. Raises Failed."""
     await started(cluster)
     await make_tables(client)
-    if not await cluster.until(lambda: converged(cluster), START_SECONDS):
+    if not await until(lambda: converged(cluster), START_SECONDS):
         raise Failed("the tables are not led everywhere")

@@ -19,6 +19,7 @@ from tests.simulation.harness.promises import Promises
 from tests.simulation.harness.snapshot_cluster import TABLE, SnapshotCluster, folder_for
 from tests.simulation.scenarios.scenario import Mutate, make_table, started
 from tests.support.simulated.virtual_loop import run_virtual
+from tests.support.waiting import until
 from trizone.autoadmin.catalog.changes import next_change
 from trizone.cluster.catalog.topology import Partition
 from trizone.cluster.runtime.files import replace_file
@@ -54,7 +55,7 @@ def run_founding(seed: int, tell: Story, mutate: Mutate = nullcontext) -> list[s
                 await tell(world)
                 cluster.network.mend()
                 cluster.start()
-                await until(world, lambda: is_active(world) and all_served(cluster))
+                assert await until(lambda: is_active(world) and all_served(cluster), 20, step=0.001)
                 await world.write(8)
                 assert world.acknowledged
                 await world.check_items()
@@ -67,10 +68,6 @@ def run_founding(seed: int, tell: Story, mutate: Mutate = nullcontext) -> list[s
     return [*promises.wrong, *leases.wrong, *cluster.agreed.wrong, *cluster.failures, *failed]
 
 
-async def until(world: SnapshotCluster, condition: Callable[[], object]) -> None:
-    assert await world.cluster.until(lambda: bool(condition()), 20, step=0.001), "it never happened"
-
-
 def is_active(world: SnapshotCluster) -> bool:
     table = world.cluster.auto_admin.service.topology.table_named(TABLE)
     return table is not None and table.status == "ACTIVE"
@@ -80,7 +77,7 @@ async def create(world: SnapshotCluster) -> Partition:
     """Begin to create the table; its partition, as soon as auto-admin has placed it."""
     service = world.cluster.auto_admin.service
     world.cluster.start_work(make_table(world.client, DEFINITION))
-    await until(world, lambda: service.topology.partitions)
+    assert await until(lambda: service.topology.partitions, 20, step=0.001)
     (partition,) = service.topology.partitions.values()
     assert service.topology.nodes[partition.replica(partition.preferred_leader).node].name == FIRST
     return partition
@@ -98,7 +95,7 @@ async def lose_power_when_leading(world: SnapshotCluster, name: str, begin: Awai
 
     with patch.object(NodeEvents, "role_changed", changed):
         await begin
-        await until(world, leads.is_set)
+        assert await until(leads.is_set, 20, step=0.001)
     await asyncio.sleep(0.05)
     await member.crash(power_lost=True)
 
@@ -121,14 +118,14 @@ async def first_leader_is_cut_off(world: SnapshotCluster) -> None:
     for other in OTHERS:
         world.cluster.network.cut(FIRST, other)
     await create(world)
-    await until(world, lambda: is_active(world))
+    assert await until(lambda: is_active(world), 20, step=0.001)
 
 
 @story
 async def first_leader_is_down(world: SnapshotCluster) -> None:
     await world.node(FIRST).crash(power_lost=True)
     await create(world)
-    await until(world, lambda: is_active(world))
+    assert await until(lambda: is_active(world), 20, step=0.001)
     await world.write(4)
     world.cluster.start()
     await world.settle()
@@ -140,7 +137,7 @@ async def first_leader_has_a_full_disk(world: SnapshotCluster) -> None:
     world.node(FIRST).executors[0].stall()
     world.node(FIRST).disk.fill(0)
     await create(world)
-    await until(world, lambda: is_active(world))
+    assert await until(lambda: is_active(world), 20, step=0.001)
     world.node(FIRST).disk.capacity = None
     world.node(FIRST).executors[0].resume()
     await world.settle()
@@ -156,7 +153,7 @@ async def lose_the_log(world: SnapshotCluster):
     """The first leader is killed while its store is in memory."""
     member = world.node(FIRST)
     await create(world)
-    await until(world, lambda: is_active(world))
+    assert await until(lambda: is_active(world), 20, step=0.001)
     await world.write(4)
     await member.crash()
     for name in member.disk.list("data/log"):
@@ -169,7 +166,7 @@ async def lose_the_log(world: SnapshotCluster):
 async def first_leader_loses_its_log(world: SnapshotCluster) -> None:
     member = await lose_the_log(world)
     member.start()
-    await until(world, lambda: member.needs_new_disk and member.down)
+    assert await until(lambda: member.needs_new_disk and member.down, 20, step=0.001)
 
 
 @story
@@ -178,7 +175,7 @@ async def first_leader_loses_its_log_and_its_stores_are_discarded(world: Snapsho
     member = await lose_the_log(world)
     replace_file(member.disk, "data", "starts", b"%d" % UNSTEADY_MAX)
     member.start()
-    await until(world, lambda: member.needs_new_disk and member.down)
+    assert await until(lambda: member.needs_new_disk and member.down, 20, step=0.001)
 
 
 @story
@@ -187,7 +184,7 @@ async def late_founder_is_preferred(world: SnapshotCluster) -> None:
     late = world.node(OTHERS[0])
     await late.crash(power_lost=True)
     partition = await create(world)
-    await until(world, lambda: is_active(world))
+    assert await until(lambda: is_active(world), 20, step=0.001)
     control = world.cluster.auto_admin.service._control
     changed = replace(partition, preferred_leader=partition.founders[1], version=control.topology.version + 1)
     with patch("trizone.autoadmin.plans.planner.plan_leaders", return_value=[]):
@@ -209,7 +206,7 @@ async def only_the_first_leader_hears_of_the_table(world: SnapshotCluster) -> No
 @story
 async def leader_of_a_split_loses_power_after_sending(world: SnapshotCluster) -> None:
     partition = await create(world)
-    await until(world, lambda: is_active(world))
+    assert await until(lambda: is_active(world), 20, step=0.001)
     await world.write(20)
     await lose_power_when_leading(world, FIRST, order_split(world.cluster, "split", partition.table, partition.id, b""))
     for other in OTHERS:

@@ -28,6 +28,7 @@ from tests.simulation.scenarios.scenario import Failed, started
 from tests.support.simulated.machine import SimulatedClock
 from tests.support.simulated.objects import MemoryObjectStorage, MemoryObjectStore
 from tests.support.simulated.virtual_loop import run_virtual
+from tests.support.waiting import until
 from trizone.cluster.archive.catalog_copy import copy_of, read_latest
 from trizone.cluster.archive.folder import TableFolder
 from trizone.cluster.archive.history import items_of
@@ -116,20 +117,20 @@ class ClusterCopy:
 
     async def start(self):
         self.cluster.start()
-        await self.until(lambda: self.cluster.routers[0].ready and all_served(self.cluster), "serve")
+        await self.expect(lambda: self.cluster.routers[0].ready and all_served(self.cluster), "serve")
 
     async def stop(self):
         for member in self.cluster.members:
             await member.crash()
 
-    async def until(self, condition, what):
-        if not await self.cluster.until(condition, TIMEOUT_S, step=0.05):
+    async def expect(self, condition, what):
+        if not await until(condition, TIMEOUT_S, step=0.05):
             status = self.cluster.auto_admin.service.archive.status()
             raise Failed(f"{self.name} does not {what}: {status and status.problems}")
 
     async def elected(self):
         """Routers and nodes can serve before auto-admin has a leader. Until then `topology` is empty."""
-        await self.until(lambda: self.cluster.auto_admin.service.serving, "elect a leader")
+        await self.expect(lambda: self.cluster.auto_admin.service.serving, "elect a leader")
 
     async def call(self, operation, accepted=(), **body):
         """The response. An archive that is away may refuse a backup for a while."""
@@ -156,7 +157,7 @@ class ClusterCopy:
     async def back_up(self):
         arn = (await self.call("CreateBackup", TableName=TABLE, BackupName="mine"))["BackupDetails"]["BackupArn"]
         key = arn.partition(":table/")[2]
-        await self.until(
+        await self.expect(
             lambda: getattr(BACKUPS.get(self.topology.records, key), "available", False), "finish a backup"
         )
         self.backups[key] = (arn, BACKUPS.get(self.topology.records, key).source, dict(self.items))
@@ -214,7 +215,7 @@ class ClusterCopy:
         for admin in self.cluster.auto_admins:
             admin.lose_disk()
         self.cluster.start()
-        await self.until(lambda: len(self.topology.tables) == tables, "adopt the catalog")
+        await self.expect(lambda: len(self.topology.tables) == tables, "adopt the catalog")
 
     async def spoil_manifest(self):
         """Shorten or delete the newest manifest, or put a stray file beside it."""
@@ -274,7 +275,7 @@ class ClusterCopy:
         def jobs():
             return [job for job in JOBS.all(self.topology.records).values() if job.subject == name]
 
-        await self.until(lambda: jobs() and not jobs()[0].running, "finish a restore")
+        await self.expect(lambda: jobs() and not jobs()[0].running, "finish a restore")
         if jobs()[0].state != "COMPLETED":
             return jobs()[0].note
         return versions((await self.call("Scan", TableName=name, ConsistentRead=True))["Items"])
@@ -412,7 +413,7 @@ class Histories:
         if len(running) == 2 and running[0].root.name == running[1].root.name:
             self.violations.append("two copies write one folder")
         for copy in running:
-            await copy.until(
+            await copy.expect(
                 lambda at=copy: "still need" not in str(at.cluster.auto_admin.service.archive.status()), "copy"
             )
         self.clock.skew += 2 * 86_400  # the grace period ends

@@ -33,6 +33,7 @@ from tests.simulation.scenarios.scenario import (
 from tests.simulation.scenarios.storm import ItemScenario, Plan, draw_features
 from tests.simulation.workloads.bank import table_definition
 from tests.simulation.workloads.short_lived_tables import ShortLivedTables
+from tests.support.waiting import until
 from trizone.cluster.catalog.topology import Topology
 from trizone.dynamo.errors import ApiError
 
@@ -170,7 +171,7 @@ class _Lazy(Scenario):
         victim = self.storm.leader()
         self.storm.counts["kill node"] += 1
         await victim.crash()
-        if not await self.cluster.until(lambda: all_served(self.cluster), SERVES_AGAIN_SECONDS):
+        if not await until(lambda: all_served(self.cluster), SERVES_AGAIN_SECONDS):
             raise Failed(f"not every partition survives the loss of {victim.name}:\n{describe(self.cluster)}")
         victim.start()
 

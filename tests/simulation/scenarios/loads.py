@@ -18,6 +18,7 @@ from tests.simulation.harness.client import SimulatedClient
 from tests.simulation.harness.shape import Shape, draw_shape
 from tests.simulation.scenarios.scenario import Failed, Outcome, Scenario, StormPlan, Tally, make_table, run_scenario
 from tests.support.samples.grouped_table import index_request, table_request
+from tests.support.waiting import until
 from trizone.cluster.blocks.loader import BlockLoader
 from trizone.cluster.catalog.jobs import JOBS
 from trizone.cluster.requests.call import Call
@@ -183,14 +184,14 @@ class _Loads(Scenario):
             jobs = (job for job in self._jobs() if job.kind in ("import", "restore"))
             return not any(job.running for job in jobs) and not any(unfinished_indexes(cluster))
 
-        if not await cluster.until(is_finished, TIMEOUT_S, step=0.5):
+        if not await until(is_finished, TIMEOUT_S, step=0.5):
             raise Failed(f"jobs do not end: {[each for each in self._jobs() if each.running]}")
         self.violations += [
             f"{job.subject}: {job.note}" for job in self._jobs() if job.state == "FAILED" and job.kind != "split"
         ]
         for _ in range(KEYS // 2):
             await self._write(self._operator)
-        await cluster.until(lambda: not any(wrong_indexes(cluster)), 10, step=0.5)
+        await until(lambda: not any(wrong_indexes(cluster)), 10, step=0.5)
         await self._repeat_blocks()
         for job in [job for job in self._jobs() if job.subject in self._expected and job.kind in ("import", "restore")]:
             items = (await self._call("Scan", {"TableName": job.subject, "ConsistentRead": True}))["Items"]

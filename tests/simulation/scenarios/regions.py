@@ -65,6 +65,7 @@ from tests.simulation.workloads.regions import RegionWorkload
 from tests.simulation.workloads.streams import StreamReader
 from tests.support.simulated.process import current_process
 from tests.support.simulated.virtual_loop import run_virtual
+from tests.support.waiting import until
 
 REGIONS: Final = ("us-east-1", "eu-west-1", "sa-east-1")
 JOINED_SECONDS: Final = 30.0
@@ -237,7 +238,7 @@ class _Regions:
             if reply is None or reply.error:
                 raise Failed(f"the table gets no replica in {other}: {reply}")
             names = self._names[: self._names.index(other) + 1]
-            if not await self._until(lambda names=names: self._are_joined(names), JOINED_SECONDS):
+            if not await until(lambda names=names: self._are_joined(names), JOINED_SECONDS):
                 raise Failed(f"the table's replica in {other} does not become active")
         await self._settled(START_SECONDS, self.clusters)
         await asyncio.sleep(2.0)  # for cursors to be noted behind what the regions were filled with
@@ -286,20 +287,20 @@ class _Regions:
             task.result()
 
     async def _come_to_rest(self) -> None:
-        if not await self._until(lambda: all(all_served(cluster) for cluster in self.clusters), SERVES_AGAIN_SECONDS):
+        if not await until(lambda: all(all_served(cluster) for cluster in self.clusters), SERVES_AGAIN_SECONDS):
             raise Failed(f"{SERVES_AGAIN_SECONDS:g} s after healing not all is served:\n{self._describe()}")
         for storm in self._storms:
             for name in sorted(storm.drained):
                 await storm.stop_draining(name)
-        await self._until(lambda: not any(self._unlike()) and self._last_writes_arrived(), ALIKE_SECONDS, step=0.5)
+        await until(lambda: not any(self._unlike()) and self._last_writes_arrived(), ALIKE_SECONDS, step=0.5)
         if self._indexed:
-            await self._until(self._indexes_are_right, SERVES_AGAIN_SECONDS)
+            await until(self._indexes_are_right, SERVES_AGAIN_SECONDS)
         if self._streamed:
             for reader in self._readers.values():
                 await reader.drain(20)
         # Last of all: leaders go on to write how far their clocks are while there are tombstones.
         await self._settled(MOVED_SECONDS if self._moves() else AT_REST_SECONDS, self.clusters)
-        await self._until(lambda: not any(self._unequal()), REPAIRED_SECONDS, step=0.5)
+        await until(lambda: not any(self._unequal()), REPAIRED_SECONDS, step=0.5)
         await self._settled(AT_REST_SECONDS, self.clusters)
         self._ended = asyncio.get_running_loop().time()
 
@@ -327,11 +328,8 @@ class _Regions:
         )
 
     async def _settled(self, seconds: float, clusters: Sequence[RegionCluster]) -> None:
-        if not await self._until(lambda: all(converged(cluster) for cluster in clusters), seconds):
+        if not await until(lambda: all(converged(cluster) for cluster in clusters), seconds):
             raise Failed(f"{seconds:g} s later not every partition serves with equal replicas:\n{self._describe()}")
-
-    async def _until(self, condition: Any, seconds: float, step: float = 0.01) -> bool:
-        return await self.clusters[0].until(condition, seconds, step)
 
     def _describe(self) -> str:
         return "\n".join(f"{cluster.place.region}:\n{describe(cluster)}" for cluster in self.clusters)

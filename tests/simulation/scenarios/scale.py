@@ -23,6 +23,7 @@ from tests.simulation.scale.stand_ins import Groups, StandIn
 from tests.simulation.scenarios.scenario import Failed, Outcome, StormPlan, Tally, fast_folder, make_table
 from tests.support.simulated.machine import SimulatedExecutor
 from tests.support.simulated.virtual_loop import run_virtual
+from tests.support.waiting import until
 from trizone.autoadmin.catalog.changes import Catalog, CatalogChange, NewTables, Placement, next_change
 from trizone.autoadmin.consensus.replicated_log import SAVE_ENTRIES
 from trizone.autoadmin.consensus.state import LmdbState
@@ -113,8 +114,8 @@ class Scale:
         elif cluster.auto_admin.service.member.epoch != leader:
             self.violations.append(f"{event}: auto-admin has lost its leader")
 
-    async def _until(self, condition: Callable[[], bool], seconds: float, what: str) -> None:
-        if not await self.cluster.until(condition, seconds, step=0.5):
+    async def _expect(self, condition: Callable[[], bool], seconds: float, what: str) -> None:
+        if not await until(condition, seconds, step=0.5):
             raise Failed(f"after {seconds:g} s, {what}")
 
     async def _all_served(self) -> None:
@@ -124,7 +125,7 @@ class Scale:
                 return False
             return sum(each.serving for each in control.view.leaders().values()) == len(control.topology.partitions)
 
-        await self._until(is_served, SERVES_S, "auto-admin does not know of a leader for every partition")
+        await self._expect(is_served, SERVES_S, "auto-admin does not know of a leader for every partition")
 
     async def _kill_all(self) -> None:
         for member in (*self._stand_ins, *self.cluster.members):
@@ -132,7 +133,7 @@ class Scale:
 
     async def _found(self) -> None:
         self.cluster.start()
-        await self._until(lambda: bool(self._control.topology.nodes), SERVES_S, "the real node has not joined")
+        await self._expect(lambda: bool(self._control.topology.nodes), SERVES_S, "the real node has not joined")
         (self._groups.real,) = self._control.topology.nodes.values()
         for make in (self._filled, *[next_change] * (SAVE_ENTRIES + 2)):  # until the catalog has left the log
             await self.cluster.auto_admin.process.start(self._control.change(make))
@@ -196,7 +197,7 @@ class Scale:
             records = map(self._control.topology.partition, held)
             return not any(each.leaving or each.replica_on(lost.place.id) for each in records)
 
-        await self._until(is_rebuilt, REBUILT_S, f"the replicas of {lost.name} are not rebuilt")
+        await self._expect(is_rebuilt, REBUILT_S, f"the replicas of {lost.name} are not rebuilt")
         await self._all_served()
         if (summary := self.cluster.auto_admin.service.summary).degraded or summary.sharing_zone:
             self.violations.append(f"after the rebuild: {summary}")
@@ -208,7 +209,7 @@ class Scale:
                 await member.crash()
         await self._all_served()
         await asyncio.sleep(REPLACE_S + self._plan.seconds)
-        await self._until(lambda: self._control.catalog.counters.replica > replicas, SERVES_S, "nothing is rebuilt")
+        await self._expect(lambda: self._control.catalog.counters.replica > replicas, SERVES_S, "nothing is rebuilt")
 
 
 def draw_scale(seed: int) -> ScalePlan:

@@ -28,6 +28,7 @@ from tests.simulation.harness.shape import REPLACE_SECONDS, Shape
 from tests.simulation.harness.trace import Trace
 from tests.simulation.harness.work_costs import charged_work
 from tests.support.simulated.virtual_loop import run_virtual
+from tests.support.waiting import until
 from trizone.cluster.catalog.topology import MembershipChange
 from trizone.storagenode.core.store_errors import DAMAGE
 
@@ -112,7 +113,7 @@ class Scenario(ABC):
         try:
             await started(self.cluster)
             await self.prepare()
-            if not await self.cluster.until(lambda: converged(self.cluster), START_SECONDS):
+            if not await until(lambda: converged(self.cluster), START_SECONDS):
                 raise Failed("the new tables are not led everywhere")
             await self._break()
             await self._serves_again()
@@ -124,7 +125,7 @@ class Scenario(ABC):
             await self.settled(MOVED_SECONDS)  # replicas may have been moved, or another one lead, since the last look
             self.violations += self._differences()
             self.check()
-            await self.cluster.until(lambda: not left_over(self.cluster), MOVED_SECONDS, step=0.5)
+            await until(lambda: not left_over(self.cluster), MOVED_SECONDS, step=0.5)
             self.violations += left_over(self.cluster)
             if self._plan.encrypted:
                 await self._no_plain_copy()
@@ -163,7 +164,7 @@ class Scenario(ABC):
     async def _no_plain_copy(self) -> None:
         """A cluster that was encrypted from its start never had one. Another has none once it says so."""
         cluster = self.cluster
-        if self._plan.plain_seconds and not await cluster.until(lambda: claims_encryption(cluster), MOVED_SECONDS, 0.2):
+        if self._plan.plain_seconds and not await until(lambda: claims_encryption(cluster), MOVED_SECONDS, 0.2):
             raise Failed(f"the nodes do not finish encrypting:\n{describe(cluster)}")
         self.violations += [found for member in cluster.nodes for found in plain_copies(member)][:3]
 
@@ -176,9 +177,9 @@ class Scenario(ABC):
     async def _serves_again(self) -> None:
         """Every partition is led soon; replicas that are made anew elsewhere may take longer to be equal."""
         cluster = self.cluster
-        if not await cluster.until(lambda: all_served(cluster), SERVES_AGAIN_SECONDS):
+        if not await until(lambda: all_served(cluster), SERVES_AGAIN_SECONDS):
             raise Failed(f"{SERVES_AGAIN_SECONDS:g} s after healing not all is served:\n{describe(cluster)}")
-        if self.storm.counts["disabled key"] and not await cluster.until(self._keys_are_accepted, SERVES_AGAIN_SECONDS):
+        if self.storm.counts["disabled key"] and not await until(self._keys_are_accepted, SERVES_AGAIN_SECONDS):
             raise Failed(f"{SERVES_AGAIN_SECONDS:g} s after healing the catalog still refuses a key")
         for name in sorted(self.storm.drained):
             await self.storm.stop_draining(name)
@@ -194,7 +195,7 @@ class Scenario(ABC):
     async def _repaired(self) -> None:
         """What bits have flipped in is found, and made anew; what is left then is a violation."""
         if any(self.storm.counts[kind] for kind in SCRUBBED):
-            await self.cluster.until(lambda: not any(self._differences()), REPAIRED_SECONDS, step=0.5)
+            await until(lambda: not any(self._differences()), REPAIRED_SECONDS, step=0.5)
             await self.settled(SERVES_AGAIN_SECONDS)
 
     def _differences(self) -> Iterator[str]:
@@ -223,9 +224,9 @@ class Scenario(ABC):
             only_moves_left |= bool(moves) and all_served(cluster) and converged(cluster, except_for=moves)
             return converged(cluster)
 
-        if await cluster.until(has_converged, seconds):
+        if await until(has_converged, seconds):
             return
-        if not only_moves_left or not await cluster.until(has_converged, MOVED_SECONDS - seconds):
+        if not only_moves_left or not await until(has_converged, MOVED_SECONDS - seconds):
             waited = MOVED_SECONDS if only_moves_left else seconds
             raise Failed(
                 f"{waited:g} s after healing not every partition serves with equal replicas:\n{describe(cluster)}"
@@ -235,11 +236,11 @@ class Scenario(ABC):
 async def started(cluster: SimulatedCluster) -> None:
     """Start everything. Raises Failed."""
     cluster.start()
-    if not await cluster.until(lambda: all(router.ready for router in cluster.routers), START_SECONDS):
+    if not await until(lambda: all(router.ready for router in cluster.routers), START_SECONDS):
         raise Failed("the routers do not get a catalog")
     service = cluster.auto_admin.service
     assert service is not None
-    if not await cluster.until(lambda: service.live_nodes == len(cluster.nodes), START_SECONDS):
+    if not await until(lambda: service.live_nodes == len(cluster.nodes), START_SECONDS):
         raise Failed("the nodes do not report")
 
 

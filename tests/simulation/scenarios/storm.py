@@ -39,6 +39,7 @@ from tests.simulation.workloads.items import TABLE, ItemWorkload, table_definiti
 from tests.simulation.workloads.schema import SchemaWorkload
 from tests.simulation.workloads.streams import StreamReader
 from tests.support.simulated.machine import START_OF_TIME
+from tests.support.waiting import until
 from trizone.scenario.checkers.history import ItemHistory
 from trizone.scenario.checkers.linearizability import Undecided, check_item
 
@@ -139,7 +140,7 @@ class ItemScenario(Scenario):
         if features.expiring:
             body = {"TableName": TABLE, "TimeToLiveSpecification": {"Enabled": True, "AttributeName": ATTRIBUTE}}
             # Whoever made the table with a second try did not hear when it was there.
-            if not await self.cluster.until(lambda: converged(self.cluster), START_SECONDS):
+            if not await until(lambda: converged(self.cluster), START_SECONDS):
                 raise Failed("the table is not led everywhere")
             await asyncio.sleep(1.0)
             reply = await self.clients[0].call("UpdateTimeToLive", body)
@@ -169,9 +170,9 @@ class ItemScenario(Scenario):
         if features.expiring:
             await self._look_at_fleeting()
         if features.indexed or features.reshaped:
-            if not await cluster.until(lambda: not any(unfinished_indexes(cluster)), FILLED_SECONDS):
+            if not await until(lambda: not any(unfinished_indexes(cluster)), FILLED_SECONDS):
                 raise Failed("\n".join(unfinished_indexes(cluster)))
-            if not await cluster.until(self._indexes_are_right, FILLED_SECONDS):
+            if not await until(self._indexes_are_right, FILLED_SECONDS):
                 raise Failed("\n".join(wrong_indexes(cluster)) or "the index's partitions do not come to rest")
         await self.settled(SERVES_AGAIN_SECONDS)
         if features.streamed:

@@ -33,6 +33,7 @@ from tests.simulation.workloads.streams import StreamReader
 from tests.simulation.workloads.strong import KEYS, StrongHistory, StrongWorkload
 from tests.support.simulated.process import current_process
 from tests.support.simulated.virtual_loop import run_virtual
+from tests.support.waiting import until
 from trizone.cluster.catalog.witnesses import WITNESSES
 from trizone.dynamo.journals import JOURNALS
 from trizone.dynamo.table import Table
@@ -212,7 +213,7 @@ class _Strong:
             self._violations += cluster.failures + cluster.agreed.wrong
 
     async def _finish(self) -> None:
-        await self._until("the table has no settled mode", self._is_settled)
+        await self._expect("the table has no settled mode", self._is_settled)
         self._stayed_strong = self._states() != [None]
         if self._stayed_strong and not self.between.lost:
             await self._lose_a_region()
@@ -229,14 +230,14 @@ class _Strong:
         """The operator's remedy, after which another replica has every acknowledged write."""
         region = next(name for name in self._replicas if name != self.between.lost)
         await order_detach(self._of[region], TABLE)
-        await self._until("the table is not detached", lambda: (table := self._table(region)) and not table.journal)
+        await self._expect("the table is not detached", lambda: (table := self._table(region)) and not table.journal)
         await self._compare([region])
         self._events["detached"] += 1
 
     async def _storm(self) -> None:
         plan, random, over = self._plan, self._random, asyncio.Event()
         await make_table(self._clients[REGIONS[0]][0], table_definition(indexed=plan.indexed, streamed=True))
-        await self._until("the table is not made", lambda: self._status(REGIONS[0]) == "ACTIVE")
+        await self._expect("the table is not made", lambda: self._status(REGIONS[0]) == "ACTIVE")
 
         async def race() -> None:
             await asyncio.sleep(random.uniform(0.0, 0.02))
@@ -253,7 +254,7 @@ class _Strong:
 
         await asyncio.gather(self._update(REGIONS[0], "Create"), *([race()] if plan.races else []))
         if plan.calm_start:
-            await self._until("the table has no settled mode", self._is_settled)
+            await self._expect("the table has no settled mode", self._is_settled)
         end = random.uniform(0.3, 1.0) * plan.seconds
         working: list[Awaitable[None]] = [
             *(work(each, number) for region in self._work.values() for number, each in enumerate(region)),
@@ -283,7 +284,7 @@ class _Strong:
 
     async def _lose_a_region(self) -> None:
         """7: requests succeed with one region and one node of each other region down."""
-        await self._until("the regions do not recover", self._are_whole)
+        await self._expect("the regions do not recover", self._are_whole)
         await self._read_all(self._replicas)
         lost = self._random.choice(REGIONS)
         for storm in self._storms:
@@ -301,15 +302,15 @@ class _Strong:
         for storm in self._storms:
             storm.keeps_down = False
             storm.cluster.start()
-        await self._until("the regions do not recover", self._are_whole)
+        await self._expect("the regions do not recover", self._are_whole)
         self._events["regions lost under load"] += 1
 
     async def _compare(self, regions: list[str]) -> None:
         """4 and 5: what each region's stream has of the writes, and its index."""
-        await self._until("not every partition is served", lambda: all(all_served(self._of[name]) for name in regions))
+        await self._expect("not every partition is served", lambda: all(all_served(self._of[name]) for name in regions))
         if self._stayed_strong:
             await self._read_all(regions)  # after a barrier in each region, no write of a dead process can follow
-            await self._until("a region does not catch up", lambda: self._has_applied(regions))
+            await self._expect("a region does not catch up", lambda: self._has_applied(regions))
         await self._read_all(regions)
         for name in regions:
             cluster = self._of[name]
@@ -320,7 +321,7 @@ class _Strong:
             self._violations += checks.miscounted(self._history, [change.new for change in reader.read])
             self._violations += reader.wrong
             self._written.update(change.new for change in reader.read)
-            await self._until(
+            await self._expect(
                 f"the index of {name} stays wrong", lambda cluster=cluster: not any(_index_faults(cluster))
             )
 
@@ -329,11 +330,11 @@ class _Strong:
         self._events["strong after the storm" if self._stayed_strong else "plain after the storm"] += 1
         if self._stayed_strong:
             if not self.between.lost:
-                await self._until("the journal is not trimmed", self._is_trimmed)
+                await self._expect("the journal is not trimmed", self._is_trimmed)
             await self._update(
                 self._random.choice([each for each in self._replicas if each != self.between.lost]), "Delete"
             )
-        await self._until("something is left of the journal", lambda: len(self._holders()) == 1 and self._is_clean())
+        await self._expect("something is left of the journal", lambda: len(self._holders()) == 1 and self._is_clean())
         (survivor,) = self._holders()
         await self._read_all([survivor])
         await self._succeeds(survivor, self._work[survivor][0].put, KEYS[0])
@@ -348,8 +349,8 @@ class _Strong:
                 raise Failed(f"{region} does not serve:\n{self._describe()}")
             await asyncio.sleep(0.2)
 
-    async def _until(self, otherwise: str, condition: Callable[[], bool]) -> None:
-        if not await self._of[REGIONS[0]].until(condition, SETTLED_SECONDS, step=0.1):
+    async def _expect(self, otherwise: str, condition: Callable[[], bool]) -> None:
+        if not await until(condition, SETTLED_SECONDS, step=0.1):
             raise Failed(f"{otherwise}:\n{self._describe()}")
 
     # --- what the catalogs and replicators show ---

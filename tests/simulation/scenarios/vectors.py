@@ -19,6 +19,7 @@ from tests.simulation.harness.shape import Shape, draw_shape
 from tests.simulation.scenarios.scenario import Failed, Outcome, Scenario, StormPlan, Tally, make_table, run_scenario
 from tests.support.samples.vectors import distance, numbers, single
 from tests.support.simulated.machine import START_OF_TIME
+from tests.support.waiting import until
 
 TABLE, DIMENSIONS, KEYS, LASTING = "points", 3, 40, 20
 TIMEOUT_S = 60
@@ -197,7 +198,7 @@ class _Vectors(Scenario):
         """Once the expired items are gone and the indexes have their rows, the first answer must be right."""
         scan = {"TableName": table, "ConsistentRead": True}
         items = (await self._insist("Scan", scan, lambda page: "expires" not in str(page)))["Items"]
-        if not await self.cluster.until(lambda: not any(wrong_indexes(self.cluster)), TIMEOUT_S, step=0.3):
+        if not await until(lambda: not any(wrong_indexes(self.cluster)), TIMEOUT_S, step=0.3):
             raise Failed(next(wrong_indexes(self.cluster)))
         await self.settled(TIMEOUT_S)
         for question in [self._question([index]) for index in indexes * 4]:

@@ -22,6 +22,7 @@ from tests.simulation.harness.shape import Shape
 from tests.simulation.harness.snapshot_cluster import folder_for
 from tests.simulation.scenarios.scenario import START_SECONDS, Failed, make_table, started
 from tests.support.simulated.virtual_loop import run_virtual
+from tests.support.waiting import until
 
 WRITTEN, IDLE = "written", "idle"
 KEYS: Final = 61
@@ -115,7 +116,7 @@ class _Run:
         await self._work(WARM_UP_S)
 
     async def _settle(self, seconds: float) -> None:
-        if not await self._cluster.until(lambda: converged(self._cluster), seconds, step=0.1):
+        if not await until(lambda: converged(self._cluster), seconds, step=0.1):
             raise Failed(f"the replicas are not equal after {seconds:g} s without a fault:\n{describe(self._cluster)}")
 
     async def _work(self, seconds: float) -> tuple[list[float], list[float]]:

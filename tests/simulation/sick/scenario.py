@@ -16,6 +16,7 @@ from tests.simulation.faults.storm import Storm
 from tests.simulation.harness.shape import SEGMENT_BYTES, Shape
 from tests.simulation.scenarios.scenario import MOVED_SECONDS, Failed, Mutate, Outcome, run_scenario
 from tests.simulation.scenarios.storm import Features, ItemScenario, Plan
+from tests.support.waiting import until
 
 KILLS: Final = ("kill node", "kill node", "power loss", "clean stop", "kill router", "kill auto-admin")
 BOUT_S: Final = (1.0, 8.0)
@@ -71,7 +72,7 @@ class _Sick(ItemScenario):
         self.cluster.trace.note(f"{node.name} falls sick")
         self._bouts += 1
         async with sickness(self.cluster, node):
-            await self.cluster.until(lambda: storm.over, storm.random.uniform(*BOUT_S), step=0.1)
+            await until(lambda: storm.over, storm.random.uniform(*BOUT_S), step=0.1)
         self._bouts -= 1
         self.cluster.trace.note(f"{node.name} recovers")
 
@@ -80,7 +81,7 @@ class _Sick(ItemScenario):
         cluster, lasting = self.cluster, self._plan.lasting
         await super().disturb()
         await self.storm.heal()
-        if not await cluster.until(lambda: not self._bouts and all_served(cluster), MOVED_SECONDS, step=0.1):
+        if not await until(lambda: not self._bouts and all_served(cluster), MOVED_SECONDS, step=0.1):
             raise Failed(f"not all is served after the storm:\n{describe(cluster)}")
         node = busiest(cluster.nodes)
         self.storm.counts[f"lasting {lasting}"] += 1

@@ -13,6 +13,7 @@ from tests.simulation.harness.noticed import noticed_errors
 from tests.simulation.harness.shape import Shape
 from tests.simulation.scenarios.scenario import make_table, started
 from tests.support.simulated.virtual_loop import run_virtual
+from tests.support.waiting import until
 from trizone.cluster.clients.survey import take_survey
 from trizone.toolkit.client.status_model import status_of
 
@@ -84,7 +85,7 @@ class Ward:
         return (await self.ask(self.reader, "Scan", Select="COUNT"))["Count"]
 
     async def settle(self, seconds=30.0):
-        assert await self.cluster.until(lambda: converged(self.cluster), seconds, step=0.1), describe(self.cluster)
+        assert await until(lambda: converged(self.cluster), seconds, step=0.1), describe(self.cluster)
 
 
 @asynccontextmanager

@@ -13,6 +13,7 @@ from tests.simulation.faults.sickness import SICKNESSES, busiest, slow_disk, slo
 from tests.simulation.scenarios.scenario import make_table
 from tests.simulation.sick.stories import definition, run
 from tests.support.tiers import tiered
+from tests.support.waiting import until
 from trizone.storagenode.catch_up import waiting_for
 
 REASONS = {
@@ -40,7 +41,7 @@ def test_a_sick_node_is_named_gives_up_leading_and_returns(row):
             assert ward.elections() <= elections + 3  # the others may share out the new leaders
         await asyncio.sleep(5)
         assert ward.impaired() == {sick.name: REASONS[row]}
-        assert await cluster.until(lambda: sick.leads, 30, step=0.5)
+        assert await until(lambda: sick.leads, 30, step=0.5)
         assert not ward.impaired()
         events = [text for _, text in (await ward.status()).events if "impaired" in text]
         assert events[-1] == f"{sick.name} is no longer impaired"
@@ -101,7 +102,7 @@ def test_of_two_slow_zones_only_one_is_impaired(zones):
         first, second = cluster.nodes[0], cluster.nodes[-1]
         async with slow_disk(0.2, cluster, first), starved(0.05, 0.5, cluster, second):
             writing = asyncio.create_task(ward.write_for(30))
-            assert not await cluster.until(lambda: len(ward.impaired()) > 1, 30, step=0.1)
+            assert not await until(lambda: len(ward.impaired()) > 1, 30, step=0.1)
             assert len(ward.impaired()) == 1
             await writing
 
@@ -150,7 +151,7 @@ def test_a_slow_node_gets_no_new_replica_while_its_zone_has_another():
     async def story(ward):
         sick = next(node for node in ward.cluster.nodes[:2] if not node.hosted_all())
         async with slow_disk(0.2, ward.cluster, sick):
-            assert await ward.cluster.until(ward.impaired, 20, step=0.5)
+            assert await until(ward.impaired, 20, step=0.5)
             await asyncio.sleep(1)
             for name in ("second", "third"):
                 await make_table(ward.writer, definition(name))
@@ -215,7 +216,7 @@ def test_a_suspended_node_is_not_impaired_when_it_wakes():
         node = busiest(ward.cluster.nodes)
         async with slow_disk(0.02, ward.cluster, node):
             writing = asyncio.create_task(ward.write_for(25, pause_s=0.05))
-            assert await ward.cluster.until(node.node.flusher.hanging_for, 2, step=0.001)
+            assert await until(node.node.flusher.hanging_for, 2, step=0.001)
             node.process.stop()
             await asyncio.sleep(15)
             node.process.resume()

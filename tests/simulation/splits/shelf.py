@@ -11,6 +11,7 @@ from tests.simulation.harness.cluster import SimulatedCluster
 from tests.simulation.harness.shape import Shape
 from tests.simulation.scenarios.scenario import make_table, started
 from tests.simulation.workloads.items import TABLE, row_of, table_definition
+from tests.support.waiting import until
 from trizone.api.http.messages import HttpRequest
 
 KEYS = [{"k": {"S": "shelf"}, "s": {"S": place}} for place in "abc"]
@@ -37,14 +38,14 @@ async def start(routers):
     cluster = SimulatedCluster(1, None, routers=routers, shape=Shape(partitions=1))
     await started(cluster)
     await make_table(SimulatedClient(cluster, "client"), table_definition())
-    assert await cluster.until(lambda: converged(cluster), 10)
+    assert await until(lambda: converged(cluster), 10)
     return cluster
 
 
 async def split(cluster, name):
     table, cut = topology_of(cluster).table_named(TABLE).id, row_of(name)
     await order_split(cluster, name.replace("/", "-"), table, 0, cut)
-    assert await cluster.until(lambda: topology_of(cluster).partition_for(table, cut).low == cut, 10)
+    assert await until(lambda: topology_of(cluster).partition_for(table, cut).low == cut, 10)
 
 
 async def numbers(router):

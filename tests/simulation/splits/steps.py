@@ -5,6 +5,7 @@ from __future__ import annotations
 from tests.simulation.checkers.replicas import describe, replicas_of, topology_of
 from tests.simulation.harness.cluster import CLUSTER_ID
 from tests.simulation.harness.snapshot_cluster import TABLE, contents
+from tests.support.waiting import until
 from trizone.cluster.wire import admin_pb2
 from trizone.storagenode.storage.row_sums import ALL, sum_of
 
@@ -27,10 +28,6 @@ def follower_node(made, partition):
     return next(node for node in made.cluster.nodes if leader(made, partition) not in node.hosted_all())
 
 
-async def until(made, condition, seconds=30.0):
-    assert await made.cluster.until(condition, seconds, 0.002), describe(made.cluster)
-
-
 async def filled(made):
     await made.start()
     await made.write(40)
@@ -46,12 +43,16 @@ async def order(made, partition):
 
 async def split(made, partition):
     await order(made, partition)
-    await until(made, lambda: partition.id not in [each.id for each in active(made)])
+    assert await until(lambda: partition.id not in [each.id for each in active(made)], step=0.002), describe(
+        made.cluster
+    )
 
 
 async def finished(made, parent, partitions=2):
     """The parent is gone, and the children hold each item once, on three equal replicas."""
-    await until(made, lambda: len(active(made)) == partitions and not replicas(made, parent), 60.0)
+    assert await until(lambda: len(active(made)) == partitions and not replicas(made, parent), 60.0, step=0.002), (
+        describe(made.cluster)
+    )
     await made.settle()
     await made.check_items()
     for child in active(made):

@@ -7,6 +7,7 @@ import pytest
 from tests.simulation.faults.splits import order_split
 from tests.simulation.harness.linked_regions import EAST, TABLE, WEST
 from tests.simulation.harness.splitting_table import run_splitting
+from tests.support.waiting import until
 from trizone.autoadmin.plans.view import View
 from trizone.cluster.catalog.convert import update_to_wire
 from trizone.cluster.catalog.jobs import JOBS
@@ -34,7 +35,6 @@ async def versions_in(table, arn, region=EAST):
     return found
 
 
-@pytest.mark.usefixtures("ledger_on_first_use")
 def test_a_split_table_keeps_its_stream_over_restarts_until_a_disk_is_full():
     async def story(table):
         regions, cluster = table.regions, table.regions.clusters[EAST]
@@ -43,17 +43,25 @@ def test_a_split_table_keeps_its_stream_over_restarts_until_a_disk_is_full():
         await table.write(ITEMS)
         await table.split(*table.partitions())
         await table.write(ITEMS)
+        topology = regions.topology(EAST)
+        own = {each.id for each in topology.partitions.values() if not topology.table(each.table).internal}
+
+        def own_replicas(node):
+            return [each for each in node.hosted_all() if each.partition_id in own]
+
         await regions.call(EAST, "DeleteTable")
         for member in (cluster.auto_admin, *cluster.nodes):
             await member.crash(power_lost=True)
         await regions.start()
         assert await versions_in(table, arn) == table.written
-        await regions.until(lambda: all(len(node.hosted_all()) == 3 for node in cluster.nodes))  # none of the index
+        assert await until(
+            lambda: all(len(own_replicas(node)) == 3 for node in cluster.nodes), step=0.05
+        )  # none of the index
         shown = partitions(update_to_wire(regions.topology(EAST).full()), ())
-        assert [each.table for each in shown] == [f"{TABLE} (deleted)"] * 2
+        assert [each.table for each in shown if each.table.startswith(TABLE)] == [f"{TABLE} (deleted)"] * 2
 
         with patch.object(View, "short_of_space", lambda view: frozenset([min(view.nodes)])):
-            await regions.until(lambda: not any(node.hosted_all() for node in cluster.nodes))
+            assert await until(lambda: not any(own_replicas(node) for node in cluster.nodes), step=0.05)
         reply = await regions.clients[EAST].call("DescribeStream", {"StreamArn": arn})
         assert reply.error == "ResourceNotFoundException"
 
@@ -68,7 +76,7 @@ def test_a_deletion_ends_a_running_split_and_loses_no_record():
         await table.write(ITEMS)
         await order_split(regions.clusters[EAST], "job", parent.table, parent.id, b"")
         await regions.call(EAST, "DeleteTable")
-        await regions.until(lambda: not JOBS.get(regions.topology(EAST).records, "job").running)
+        assert await until(lambda: not JOBS.get(regions.topology(EAST).records, "job").running, step=0.05)
         assert JOBS.get(regions.topology(EAST).records, "job").note == "The table or index was deleted."
         assert await versions_in(table, arn) == table.written
         families = [each for node in regions.clusters[EAST].nodes for each in table_metrics(node.node)]
@@ -86,7 +94,7 @@ def test_a_removed_replica_keeps_its_stream_and_gets_no_more_changes():
         await table.write(ITEMS)
         await table.arrived(WEST)
         await regions.update_replica(EAST, "Delete", WEST)
-        await regions.until(lambda: regions.states(WEST) is None and regions.states(EAST)[WEST] == "REMOVED")
+        assert await until(lambda: regions.states(WEST) is None and regions.states(EAST)[WEST] == "REMOVED", step=0.05)
         await table.write(ITEMS)
         await regions.replicate()
         await table.arrived(WEST)

@@ -12,6 +12,7 @@ from tests.simulation.checkers.replicas import converged
 from tests.simulation.harness.client import numbered
 from tests.simulation.splits.shelf import ADDS, STATEMENTS, TRANSACTION, batch, numbers, split, start
 from tests.support.simulated.virtual_loop import run_virtual
+from tests.support.waiting import until
 from trizone.api.http.messages import HttpRequest
 from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.features import Feature
@@ -95,7 +96,7 @@ async def restart(cluster):
         await node.crash()
     for node in cluster.nodes:
         node.start()
-    assert await cluster.until(lambda: converged(cluster), 30)
+    assert await until(lambda: converged(cluster), 30)
 
 
 async def split_shelf(cluster):
@@ -110,7 +111,7 @@ def test_a_request_that_is_sent_again_after_a_change_happens_once(change, monkey
             patch.setattr(RequestHandler, "succeed", lambda handler, _: held.append(handler))
             for addition in ADDITIONS * 2:
                 calls.append(asyncio.create_task(caller.send(*addition)))
-                assert await cluster.until(lambda: len(held) == len(calls), 10)
+                assert await until(lambda: len(held) == len(calls), 10)
         await change(cluster)
         for handler, call in zip(held, calls, strict=True):
             handler.done(PartitionSplitError())

@@ -10,6 +10,8 @@ from msgspec.structs import replace
 from tests.simulation.harness.linked_regions import EAST, TABLE, WEST
 from tests.simulation.harness.splitting_table import run_splitting
 from tests.support.fakes.kinesis import FakeKinesis
+from tests.support.waiting import until
+from trizone.cluster import ledger
 from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.clients.commands import _internal_table
 from trizone.cluster.consumer.progress_table import PURPOSE
@@ -78,7 +80,6 @@ def progress_rows(table):
     return max(hosted.partition.applied.items for hosted in replicas(table, id_))
 
 
-@pytest.mark.usefixtures("ledger_on_first_use")
 def test_changes_arrive_in_order_through_splits_rollovers_and_crashes(kinesis):
     async def story(table):
         regions, cluster = table.regions, table.regions.clusters[EAST]
@@ -98,17 +99,17 @@ def test_changes_arrive_in_order_through_splits_rollovers_and_crashes(kinesis):
         await cluster.nodes[0].crash()
         await cluster.auto_admin.crash()
         await table.write(ITEMS)
-        await regions.until(lambda: first_arrivals(kinesis) == table.written)
+        assert await until(lambda: first_arrivals(kinesis) == table.written, step=0.05)
         await regions.start()
         assert await description(table) == ""
 
         topology = regions.topology(EAST)
         (partition,) = topology.partitions_of(topology.internal_table(PURPOSE).id)
         assert _internal_table(topology, "(internal)", partition.id).internal == PURPOSE
-        assert _internal_table(topology, "(internal)", 0) is None  # there is no ledger yet
+        assert _internal_table(topology, "(internal)", 0).internal == ledger.PURPOSE
 
         await regions.call(EAST, "DeleteTable")
-        await regions.until(lambda: not progress_rows(table))
+        assert await until(lambda: not progress_rows(table), step=0.05)
 
     run_splitting(story, EAST, stream_shard_seconds=8)
 
@@ -147,7 +148,7 @@ def test_the_backlog_is_bounded_and_its_loss_is_shown(kinesis, caplog, bound):
             deliver(table)
         kinesis.is_down = False
         await table.write(ITEMS)
-        await table.regions.until(lambda: all(3 in versions(kinesis)[name] for name in table.written))
+        assert await until(lambda: all(3 in versions(kinesis)[name] for name in table.written), step=0.05)
         assert not any(2 in each for each in versions(kinesis).values())
         assert "Changes were lost" in await description(table)
 
@@ -165,7 +166,7 @@ def test_low_space_loses_no_change_that_the_tables_stream_keeps_anyway(kinesis):
         with patch.object(DiskSpace, "is_low", True):
             await asyncio.sleep(135)
         kinesis.is_down = False
-        await table.regions.until(lambda: all({1, 2} <= set(versions(kinesis)[name]) for name in table.written))
+        assert await until(lambda: all({1, 2} <= set(versions(kinesis)[name]) for name in table.written), step=0.05)
 
     run_splitting(story, EAST)
 
@@ -185,12 +186,12 @@ def test_disabling_frees_the_rows_of_active_and_sealed_partitions(kinesis):
         with patch("tests.simulation.harness.client.TIMEOUT_RANGE_S", (30, 30)):
             await regions.call(EAST, "DisableKinesisStreamingDestination", **named())
         assert "discarded" in await description(table)
-        await regions.until(lambda: not any(hosted.partition.readers for hosted in replicas(table, id_)))
+        assert await until(lambda: not any(hosted.partition.readers for hosted in replicas(table, id_)), step=0.05)
         for hosted in replicas(table, id_):
             assert not list(hosted.store.rows(layout.CHANGE, layout.prefix_end(layout.CHANGE)))
             names = [key for key, _ in hosted.store.rows(layout.META, layout.prefix_end(layout.META))]
             assert not [name for name in names if b"kinesis" in name and b"at seal" not in name]  # those never change
-        await regions.until(lambda: not progress_rows(table))
+        assert await until(lambda: not progress_rows(table), step=0.05)
 
     run_splitting(story, EAST)
 
@@ -202,7 +203,7 @@ def test_each_region_has_its_own_destination_which_gets_replicated_changes(kines
         assert await listed(table, WEST) == []
         await table.regions.call(WEST, "EnableKinesisStreamingDestination", **named(WEST))
         await table.write(ITEMS)
-        await table.regions.until(lambda: versions(kinesis) == versions(kinesis, WEST) == table.written)
+        assert await until(lambda: versions(kinesis) == versions(kinesis, WEST) == table.written, step=0.05)
         assert {record["awsRegion"] for record in kinesis.records[WEST]} == {WEST}
 
     run_splitting(story, EAST, WEST)

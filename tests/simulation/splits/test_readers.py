@@ -9,6 +9,7 @@ import pytest
 from tests.simulation.harness import client
 from tests.simulation.harness.linked_regions import EAST, TABLE, WEST
 from tests.simulation.harness.splitting_table import ATTRIBUTES, INDEX, STREAM, run_splitting
+from tests.support.waiting import until
 from trizone.storagenode.feeds import backfill, propagation
 from trizone.storagenode.feeds.parent_wait import ParentWait
 from trizone.storagenode.state.changes import regional_reads
@@ -125,7 +126,7 @@ def test_a_split_closes_a_shard_and_the_sealed_parent_serves_it_until_it_expires
         page = (await stream.records(early)).body
         assert (len(page["Records"]), "NextShardIterator" in page) == (len(ITEMS), False)
 
-        await table.regions.until(lambda: not table.partitions(sealed=True), 60)
+        assert await until(lambda: not table.partitions(sealed=True), 60, step=0.05)
         assert await stream.shards() == children
         assert (await stream.records(early)).error == "TrimmedDataAccessException"
         assert (await stream.iterator(parent)).error == "ResourceNotFoundException"
@@ -167,7 +168,7 @@ def test_changes_flow_after_a_split_that_auto_admin_has_not_recorded():
         for ask in (lambda: stream.iterator(child), lambda: stream.records(iterator)):
             await cluster.routers[0].crash()  # it forgets the split
             cluster.routers[0].start()
-            await table.regions.until(lambda: cluster.routers[0].ready)
+            assert await until(lambda: cluster.routers[0].ready, step=0.05)
             assert not (await ask()).error
         await table.write(ITEMS)
         assert await table.versions(IndexName=INDEX["IndexName"]) == table.newest
@@ -196,8 +197,8 @@ def test_a_parent_stays_until_the_index_and_the_region_have_its_changes():
             with cut_off:
                 await table.write(ITEMS)
                 await table.split(table.partitions()[0])
-                assert not await table.regions.clusters[EAST].until(lambda: not table.partitions(sealed=True), 12, 1)
-            await table.regions.until(lambda: not table.partitions(sealed=True), 12)
+                assert not await until(lambda: not table.partitions(sealed=True), 12, 1)
+            assert await until(lambda: not table.partitions(sealed=True), 12, step=0.05)
             await table.write(ITEMS[::2])
             await table.arrived(WEST)
             await table.check_index()
@@ -225,11 +226,11 @@ def test_the_backfill_of_an_index_continues_in_the_children(monkeypatch):
         with table.index_cut_off():
             update = {"AttributeDefinitions": ATTRIBUTES, "GlobalSecondaryIndexUpdates": [{"Create": INDEX}]}
             await table.regions.call(EAST, "UpdateTable", **update)
-            await table.regions.until(lambda: is_filling(table))
+            assert await until(lambda: is_filling(table), step=0.05)
             left, _ = await table.split(*table.partitions(), kill=True)
             await table.split(left, kill=True)
         topology = table.regions.topology
-        await table.regions.until(lambda: not topology(EAST).table_named(TABLE).global_indexes[0].backfilling)
+        assert await until(lambda: not topology(EAST).table_named(TABLE).global_indexes[0].backfilling, step=0.05)
         await table.check_index(backfilled=True)
 
     run_splitting(story, EAST)
@@ -243,12 +244,12 @@ def test_the_backfill_of_a_region_continues_in_the_children(monkeypatch):
         await table.create(indexed=False)
         await table.write(ITEMS)
         await table.regions.update_replica(EAST, "Create", WEST)
-        await table.regions.until(lambda: has_verified_a_part(table))
+        assert await until(lambda: has_verified_a_part(table), step=0.05)
         with table.region_cut_off(WEST):
             left, _ = await table.split(*table.partitions(), kill=True)
             await table.split(left, kill=True)
             assert has_verified_a_part(table)
-        await table.regions.until(lambda: table.regions.states(EAST)[WEST] == "ACTIVE")
+        assert await until(lambda: table.regions.states(EAST)[WEST] == "ACTIVE", step=0.05)
         assert await table.versions(WEST, ConsistentRead=True) == table.newest
 
     run_splitting(story, EAST, WEST)
@@ -261,8 +262,8 @@ def test_a_region_is_cut_off_for_the_backlog_of_a_sealed_parent():
         with table.region_cut_off(WEST):
             await table.write(ITEMS)
             await table.split(*table.partitions())
-            await table.regions.until(lambda: table.regions.states(EAST)[WEST] == "CUT_OFF")
-            await table.regions.until(lambda: not table.partitions(sealed=True))
+            assert await until(lambda: table.regions.states(EAST)[WEST] == "CUT_OFF", step=0.05)
+            assert await until(lambda: not table.partitions(sealed=True), step=0.05)
 
     run_splitting(story, EAST, WEST, region_retention=8.0, **SOON_RETIRED)
 
@@ -276,8 +277,8 @@ def test_items_that_predate_a_split_expire_once():
         await table.write(ITEMS, until={"N": str(int(cluster.nodes[0].clock.wall()) + 8)})
         await table.split(*table.partitions())
         assert await table.versions() == table.newest
-        await table.regions.until(
-            lambda: not any(each.partition.applied.items for each in cluster.nodes[0].hosted_all())
+        assert await until(
+            lambda: not any(each.partition.applied.items for each in cluster.nodes[0].hosted_all()), step=0.05
         )
         await reader.drain(10)
         removed = [record["dynamodb"]["Keys"]["id"]["S"] for record in reader.read if "userIdentity" in record]

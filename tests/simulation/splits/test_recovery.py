@@ -10,10 +10,11 @@ from unittest.mock import Mock, patch
 import pytest
 from msgspec.structs import replace
 
-from tests.simulation.checkers.replicas import replicas_of
+from tests.simulation.checkers.replicas import describe, replicas_of
 from tests.simulation.harness.noticed import logged_errors
 from tests.simulation.harness.snapshot_cluster import TABLE, run
-from tests.simulation.splits.steps import active, filled, finished, follower_node, leader, order, replicas, split, until
+from tests.simulation.splits.steps import active, filled, finished, follower_node, leader, order, replicas, split
+from tests.support.waiting import until
 from trizone.storagenode.core.store_errors import StoreBroken
 from trizone.storagenode.replicas.hand_overs import HandOvers
 from trizone.storagenode.splits.live_copy import LiveCopy
@@ -54,7 +55,7 @@ def test_all_nodes_crash(step, power_lost):
             "children written": lambda: hosted.partition.split,
             "released": lambda: hosted.partition.lineage.released_at,
         }
-        await until(made, reached[step])
+        assert await until(reached[step], step=0.002), describe(made.cluster)
         if step == "children written":
             await made.write(8)
             assert not any(each.children_durable for each in replicas(made, parent))
@@ -92,18 +93,24 @@ def test_a_preferred_leader_takes_over_only_when_it_has_derived_its_state(monkey
         await late.crash()
         await split(made, parent)
         child, clock = active(made)[0], asyncio.get_running_loop()
-        await until(made, lambda: [each.replica.lacks_state for each in replicas(made, child)] == [False, False])
-        await until(made, lambda: any(hosted.serving for hosted in replicas(made, child)))
+        assert await until(
+            lambda: [each.replica.lacks_state for each in replicas(made, child)] == [False, False], step=0.002
+        ), describe(made.cluster)
+        assert await until(lambda: any(hosted.serving for hosted in replicas(made, child)), step=0.002), describe(
+            made.cluster
+        )
         preferred = {child.id: child.replica_on(late_id).replica}
         monkeypatch.setattr(HandOvers, "preferred", lambda _, partition: preferred.get(partition, 0))
         with monkeypatch.context() as slow:
             slow.setattr(LiveCopy, "advance", lambda _: asyncio.sleep(0.5))
             late.start()
             until_time = clock.time() + 25.0
-            await until(made, lambda: any(hosted.replica.lacks_state for hosted in replicas(made, child)))
+            assert await until(
+                lambda: any(hosted.replica.lacks_state for hosted in replicas(made, child)), step=0.002
+            ), describe(made.cluster)
             serving = leader(made, child)
-            assert not await made.cluster.until(lambda: not serving.serving, until_time - clock.time(), 0.1)
-        await until(made, lambda: late.node.hosted(child.id).serving)
+            assert not await until(lambda: not serving.serving, until_time - clock.time(), 0.1)
+        assert await until(lambda: late.node.hosted(child.id).serving, step=0.002), describe(made.cluster)
 
     run(10, story, in_memory=True, log_keep_seconds=90.0)
 
@@ -113,11 +120,11 @@ def test_a_split_waits_for_disk_space_and_names_the_node():
         parent = await filled(made)
         tight = follower_node(made, parent)
         tight.disk.fill(tight.node.settings.disk_reserve_bytes + 100_000)
-        await until(made, lambda: tight.node.space.free < 1 << 39)
+        assert await until(lambda: tight.node.space.free < 1 << 39, step=0.002), describe(made.cluster)
         await order(made, parent)
-        await until(made, lambda: leader(made, parent).split_report)
+        assert await until(lambda: leader(made, parent).split_report, step=0.002), describe(made.cluster)
         assert leader(made, parent).split_report.obstacle.startswith(f"Node {tight.name} lacks disk space")
-        assert not await made.cluster.until(lambda: any(each.partition.observers for each in replicas(made, parent)), 3)
+        assert not await until(lambda: any(each.partition.observers for each in replicas(made, parent)), 3)
         tight.disk.capacity = None
         await finished(made, parent)
 
@@ -137,8 +144,12 @@ def test_the_parent_gives_its_space_back_long_before_it_goes():
                 if name.startswith(f"{parent.id:016x}") and name.endswith(".data")
             ]
 
-        await until(made, lambda: all(hosted.partition.lineage.released_at for hosted in replicas(made, parent)))
-        await until(made, lambda: len(snapshot_sizes()) == 3 and all(0 < size < 20_000 for size in snapshot_sizes()))
+        assert await until(
+            lambda: all(hosted.partition.lineage.released_at for hosted in replicas(made, parent)), step=0.002
+        ), describe(made.cluster)
+        assert await until(
+            lambda: len(snapshot_sizes()) == 3 and all(0 < size < 20_000 for size in snapshot_sizes()), step=0.002
+        ), describe(made.cluster)
         assert len(replicas(made, parent)) == 3
         for hosted in replicas(made, parent):
             with closing(hosted.store.rows(*ALL)) as rows:
@@ -154,7 +165,7 @@ def test_a_node_is_replaced_while_its_partition_splits():
         parent = await filled(made)
         following = next(hosted for hosted in replicas(made, parent) if not hosted.serving)
         await order(made, parent)
-        await until(made, lambda: following.partition.observers)
+        assert await until(lambda: following.partition.observers, step=0.002), describe(made.cluster)
         await next(node for node in made.cluster.nodes if following in node.hosted_all()).crash()
         await finished(made, parent)
 
@@ -167,10 +178,14 @@ def test_a_sealed_parent_is_rebuilt_when_a_node_is_lost():
             member._settings = replace(member._settings, replace_after=5.0)
         parent = await filled(made)
         await split(made, parent)
-        await until(made, lambda: all(hosted.partition.lineage.released_at for hosted in replicas(made, parent)))
+        assert await until(
+            lambda: all(hosted.partition.lineage.released_at for hosted in replicas(made, parent)), step=0.002
+        ), describe(made.cluster)
         await next(node for node in made.cluster.nodes if leader(made, parent) in node.hosted_all()).crash()
         assert len(replicas(made, parent)) == 2
-        await until(made, lambda: sum(bool(hosted.partition.lineage.seal) for hosted in replicas(made, parent)) == 3)
+        assert await until(
+            lambda: sum(bool(hosted.partition.lineage.seal) for hosted in replicas(made, parent)) == 3, step=0.002
+        ), describe(made.cluster)
         await finished(made, parent)
 
     run(7, story, zones=(2, 2, 2), log_keep_seconds=45.0)
@@ -181,9 +196,9 @@ def test_children_serve_without_auto_admin():
         parent = await filled(made)
         hosted, admin = leader(made, parent), made.cluster.auto_admin
         await order(made, parent)
-        await until(made, lambda: hosted.partition.observers)
+        assert await until(lambda: hosted.partition.observers, step=0.002), describe(made.cluster)
         await admin.crash()
-        await until(made, lambda: hosted.partition.lineage.released_at)
+        assert await until(lambda: hosted.partition.lineage.released_at, step=0.002), describe(made.cluster)
         await asyncio.gather(*(node.crash(power_lost=True) for node in made.cluster.nodes))
         for node in made.cluster.nodes:
             node.start()
@@ -202,9 +217,13 @@ def test_children_that_auto_admin_never_listed_go_with_their_table(monkeypatch):
         parent = await filled(made)
         before = set(replicas_of(made.cluster))
         await order(made, parent)
-        await until(made, lambda: len(replicas_of(made.cluster)) == len(before) + 2)
+        assert await until(lambda: len(replicas_of(made.cluster)) == len(before) + 2, step=0.002), describe(
+            made.cluster
+        )
         await made.client.call("DeleteTable", {"TableName": TABLE})
-        await until(made, lambda: set(replicas_of(made.cluster)) == before - {parent.id})
+        assert await until(lambda: set(replicas_of(made.cluster)) == before - {parent.id}, step=0.002), describe(
+            made.cluster
+        )
         assert not made.cluster.failures
 
     run(8, story)
@@ -228,7 +247,7 @@ def test_a_child_that_fails_to_open_is_opened_later():
         registry = follower_node(made, parent).node.registry
         with patch.object(registry, "_create_store", side_effect=OSError(errno.EIO, "the disk fails")) as create:
             await order(made, parent)
-            await until(made, lambda: create.called)
+            assert await until(lambda: create.called, step=0.002), describe(made.cluster)
         await asyncio.sleep(0.1)
         assert all("the disk fails" in failure for failure in made.cluster.failures)
         made.cluster.failures.clear()  # the simulation notes each task that raises, although the split handles it

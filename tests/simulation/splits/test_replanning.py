@@ -22,6 +22,7 @@ from tests.simulation.splits.shelf import (
 )
 from tests.simulation.workloads.items import TABLE, row_of
 from tests.support.simulated.virtual_loop import run_virtual
+from tests.support.waiting import until
 from trizone.router.transactions.coordinator import Coordinator
 
 pytestmark = pytest.mark.extended
@@ -99,7 +100,7 @@ def test_a_transaction_stays_whole_when_a_participant_splits_before(step, monkey
         await split(cluster, "shelf/c")
         assert await numbers(other) == [1, 1, 1]
         if step == "recovery":
-            assert await cluster.until(lambda: not marks_left(cluster), 10)
+            assert await until(lambda: not marks_left(cluster), 10)
         else:
             resume.set()
             assert (await answer)[0] == 200

@@ -12,6 +12,7 @@ from tests.simulation.checkers.bank import marks_left
 from tests.simulation.faults.members import change_node
 from tests.simulation.harness.replicas import leader, replica
 from tests.simulation.harness.snapshot_cluster import TABLE, run
+from tests.support.waiting import until
 from trizone.cluster.requests.call import Call
 from trizone.cluster.wire import admin_pb2, storage_pb2
 from trizone.dynamo.errors import ApiError
@@ -66,7 +67,7 @@ def test_a_commit_that_meets_damage_is_finished_after_a_late_repair():
             reply = await world.client.call_once("TransactWriteItems", {"TransactItems": puts})
             await asyncio.sleep(900)  # the ledger's row expires
         damage_all(world, partition, WHOLE)
-        assert await world.cluster.until(lambda: not marks_left(world.cluster), 30)
+        assert await until(lambda: not marks_left(world.cluster), 30)
         scan = await world.client.call("Scan", {"TableName": TABLE, "ConsistentRead": True})
         assert (scan.body["Count"], reply.error) == (len(KEYS), "InternalServerError")
 
@@ -80,11 +81,11 @@ def test_a_damaged_follower_sends_a_new_router_to_the_leader(damage):
         first, router = leader(world), world.cluster.routers[0]
         await router.crash()
         world.cluster.start()
-        assert await world.cluster.until(lambda: router.ready, 5)
+        assert await until(lambda: router.ready, 5)
         replica(world, first).health = damage
         world.node(first).hand_over_all()
         hosted = replica(world, first)
-        assert await world.cluster.until(lambda: hosted.replica.leader not in (0, hosted.replica.replica), 5)
+        assert await until(lambda: hosted.replica.leader not in (0, hosted.replica.replica), 5)
         reply = await world.client.call_once("PutItem", {"TableName": TABLE, "Item": KEYS[0]})
         assert reply.error == ""
 
@@ -103,7 +104,7 @@ def test_a_leader_whose_hand_overs_all_failed_tries_again():
             node.upkeep.repairs.damaged(hosted, Damage.DIVERGED, "rows are lost")
             await asyncio.sleep(20)
             assert hosted.health.state is HealthState.STRANDED
-        assert await world.cluster.until(lambda: not hosted.health.is_damaged, RETRY_INTERVAL_MAX_S, step=1)
+        assert await until(lambda: not hosted.health.is_damaged, RETRY_INTERVAL_MAX_S, step=1)
         await world.settle()
         world.check()
         await world.check_items()
@@ -142,7 +143,7 @@ def test_the_preferred_leader_stays_a_follower_during_a_long_repair(is_elected):
             await asyncio.sleep(60)
             assert await world.put(5)
             assert hosted.replica.epoch == epoch + (3 if is_elected else 1)
-        assert await world.cluster.until(lambda: hosted.serving and not hosted.health.is_damaged, 60, step=1)
+        assert await until(lambda: hosted.serving and not hosted.health.is_damaged, 60, step=1)
         await world.check_items()
 
     run(1, story, in_memory=True)

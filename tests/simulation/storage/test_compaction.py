@@ -13,6 +13,7 @@ import pytest
 
 from tests.simulation.harness.noticed import logged_errors
 from tests.simulation.harness.snapshot_cluster import PADDING, TABLE, run
+from tests.support.waiting import until
 from trizone.storagenode.snapshots.compactor import COMPACT_INTERVAL_S, RETRY_INTERVAL_S
 from trizone.storagenode.storage.lmdb_restoration import LmdbRestoration
 from trizone.storagenode.storage.lmdb_store import LmdbStore
@@ -33,7 +34,7 @@ def test_a_store_that_deletes_emptied_shrinks_although_its_log_hardly_grew(monke
         for key in list(world.acknowledged)[5:]:
             await world.client.call("DeleteItem", {"TableName": TABLE, "Key": {"id": {"S": key}}})
             del world.acknowledged[key]
-        assert await world.cluster.until(lambda: largest_file() < full / 3, 2 * COMPACT_INTERVAL_S, step=0.5)
+        assert await until(lambda: largest_file() < full / 3, 2 * COMPACT_INTERVAL_S, step=0.5)
         await asyncio.sleep(2 * COMPACT_INTERVAL_S)
         assert [member.node.snapshots.copier.compacted for member in world.cluster.nodes] == [1, 1, 1]
         world.check()
@@ -59,7 +60,7 @@ def test_a_failing_compaction_waits_ever_longer_and_delays_no_snapshot(monkeypat
             patch.setattr(copier, "take", take)
             patch.setattr("trizone.storagenode.snapshots.compactor.is_wasteful", lambda store: store is hosted.store)
             await world.write(1)
-            assert await world.cluster.until(lambda: len(tries) == 3, 5 * RETRY_INTERVAL_S, step=0.5)
+            assert await until(lambda: len(tries) == 3, 5 * RETRY_INTERVAL_S, step=0.5)
             assert tries[1] - tries[0] >= RETRY_INTERVAL_S
             assert tries[2] - tries[1] >= 2 * RETRY_INTERVAL_S
             patch.setattr("trizone.storagenode.snapshots.keeper.log_outgrew_store", lambda each, *_: is_due(each))
@@ -67,7 +68,7 @@ def test_a_failing_compaction_waits_ever_longer_and_delays_no_snapshot(monkeypat
             def is_due(each):
                 return each is hosted and len(tries) == 3
 
-            assert await world.cluster.until(lambda: len(tries) == 4, RETRY_INTERVAL_S / 3, step=0.5)
+            assert await until(lambda: len(tries) == 4, RETRY_INTERVAL_S / 3, step=0.5)
 
     run(1, story, snapshot_log_bytes=64 << 20)
 
@@ -81,7 +82,7 @@ def test_a_table_that_is_deleted_during_its_snapshot_logs_no_error():
         taking = node.process.start(node.node.snapshots.copier.take(hosted))
         await asyncio.sleep(0.1)
         await world.client.call("DeleteTable", {"TableName": TABLE})
-        assert await world.cluster.until(lambda: hosted.dropped, 1)
+        assert await until(lambda: hosted.dropped, 1)
         assert not taking.done()
         await taking
 

@@ -11,6 +11,7 @@ import pytest
 
 from tests.simulation.harness.replicas import damage_snapshots, follower, installed, leader, numbers, replica
 from tests.simulation.harness.snapshot_cluster import SnapshotCluster, run
+from tests.support.waiting import until
 from trizone.storagenode.core.log_errors import LogBroken
 from trizone.storagenode.replicas.health import Damage
 
@@ -79,7 +80,7 @@ def test_the_scrub_finds_a_damaged_segment_that_nobody_reads() -> None:
         oldest, current = segments(made, victim)
         assert oldest + 2 < current
         rot(made, victim, oldest + 1)
-        assert await made.cluster.until(lambda: segments(made, victim)[0] > oldest + 1, 30.0)
+        assert await until(lambda: segments(made, victim)[0] > oldest + 1, 30.0)
         # What was damaged stands in a snapshot: even a machine that loses its power starts from there.
         await made.node(victim).crash(power_lost=True)
         made.node(victim).start()
@@ -102,7 +103,7 @@ def test_a_replica_whose_own_log_is_damaged_where_it_goes_on_is_brought_back() -
         assert node is not None
         rot(made, victim, oldest + 1)
         node.upkeep.repairs.damaged(replica(made, victim), Damage.STORE, "somebody says so")
-        assert await made.cluster.until(lambda: numbers(made, victim)[3] == 2 and installed(made, victim) == 1, 60.0)
+        assert await until(lambda: numbers(made, victim)[3] == 2 and installed(made, victim) == 1, 60.0)
         await made.write(20)
         await made.settle()
         made.check()
@@ -241,7 +242,7 @@ def test_a_log_beyond_its_bound_is_trimmed_soon_after_snapshots_can_be_written_a
         assert member.node.short_of_space
         assert leader(made) == name
         member.disk.fault = None
-        assert await made.cluster.until(lambda: member.node is not None and not member.node.short_of_space, 5.0)
+        assert await until(lambda: member.node is not None and not member.node.short_of_space, 5.0)
         assert await made.put(40)
         await made.settle()
         made.check()

@@ -6,6 +6,7 @@ import pytest
 
 from tests.simulation.harness.replicas import follower, installed, leader, replica
 from tests.simulation.harness.snapshot_cluster import PADDING, SMALL, TABLE, run
+from tests.support.waiting import until
 from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.features import Feature
 from trizone.storagenode.snapshots.compactor import COMPACT_INTERVAL_S
@@ -36,7 +37,7 @@ async def replace_disk(made, name):
     made.node(name).lose_disk()
     made.node(name).start()
     await asyncio.sleep(1)
-    assert await made.cluster.until(lambda: made.hosted(name), 20)
+    assert await until(lambda: made.node(name).hosted_all(), 20)
     await made.settle()
 
 

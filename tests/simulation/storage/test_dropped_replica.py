@@ -8,6 +8,7 @@ from tests.simulation.harness.noticed import logged_errors
 from tests.simulation.harness.snapshot_cluster import TABLE, run
 from tests.simulation.scenarios.bank import start
 from tests.support.simulated.virtual_loop import run_virtual
+from tests.support.waiting import until
 from trizone.replication.effects import Effects
 from trizone.replication.messages import NORMAL, Entry
 from trizone.storagenode.state.commands.transactions import encode_finish
@@ -40,10 +41,10 @@ def test_a_node_that_is_killed_during_a_drop_can_open_the_store_again_in_the_sam
         log_executor = member.executors[0]
         log_executor.stall()
         await made.client.call("DeleteTable", {"TableName": TABLE})
-        assert await made.cluster.until(lambda: hosted.dropped, 5.0)
+        assert await until(lambda: hosted.dropped, 5.0)
         await member.crash()
         member.start()
-        assert await made.cluster.until(lambda: member.node.address and not member.hosted_all(), 5.0)
+        assert await until(lambda: member.node.address and not member.hosted_all(), 5.0)
 
     with logged_errors() as errors:
         run(1, story)

@@ -17,6 +17,7 @@ from tests.simulation.harness.snapshot_cluster import run
 from tests.simulation.scenarios.forgetting import SAVED_SECONDS, Case, case_of, lose_newest_writes, run_case
 from tests.support.simulated.virtual_loop import run_virtual
 from tests.support.tiers import tiered
+from tests.support.waiting import until
 from trizone.autoadmin.catalog.membership import with_draining
 from trizone.autoadmin.consensus.attester import MemberAttester
 from trizone.cluster.flush_counts import Attester, FlushCounts
@@ -92,9 +93,9 @@ def test_an_endless_wait_ends_for_a_replaced_node_whose_record_has_changed_since
         for draining in drains:
             await world.cluster.auto_admin.service._control.change(partial(with_draining, node=old, draining=draining))
         waiting.start()
-        assert await world.cluster.until(lambda: waiting.hosted_all(), 5)
+        assert await until(lambda: waiting.hosted_all(), 5)
         roll_call = waiting.node.attester.roll_call
-        assert await world.cluster.until(lambda: old in roll_call.answered, 10)
+        assert await until(lambda: old in roll_call.answered, 10)
         await asyncio.sleep(20)
         assert await world.put(40)
 
@@ -114,7 +115,7 @@ def test_after_a_crash_of_all_only_an_absent_zone_delays_the_service(power_lost,
         began = clock.time()
         for node in cluster.nodes[absent:]:
             node.start()
-        assert await cluster.until(lambda: any(node.leads for node in cluster.nodes), 30)
+        assert await until(lambda: any(node.leads for node in cluster.nodes), 30)
         seconds.append(clock.time() - began)
         await world.check_items()
 
@@ -155,7 +156,7 @@ def test_an_older_disk_in_a_healthy_cluster_stops_its_node_for_good(starts, writ
         roll_back(victim, older)
         for _ in ("with attesters", "without"):
             victim.start()
-            assert await world.cluster.until(lambda: victim.down, 3)
+            assert await until(lambda: victim.down, 3)
             await asyncio.gather(*(member.crash(power_lost=True) for member in world.cluster.members))
 
     run(4, story, in_memory=True)
@@ -171,7 +172,7 @@ def test_a_node_that_has_lost_its_log_keeps_its_stores(has_count):
             if not has_count and victim.disk.exists("data/flushes"):
                 victim.disk.remove("data/flushes")
             victim.start()
-            assert await world.cluster.until(lambda: victim.down, 3)
+            assert await until(lambda: victim.down, 3)
         (ids,) = victim.memory_stores.existing()
         assert victim.memory_stores.open(*ids).applied().items == len(world.acknowledged)
 
@@ -184,11 +185,11 @@ def test_a_node_keeps_committed_writes_that_the_others_have_gone_on_without():
         accept_loss(victim.disk, "data", CLUSTER_ID)
         victim.start()
         third.start()
-        assert await world.cluster.until(lambda: victim.leads or third.leads, 10)
+        assert await until(lambda: victim.leads or third.leads, 10)
         for reason in ("replicas of partition 1 have lost", "replicas of a partition have lost"):
             world.cluster.failures.clear()
             holder.start()
-            assert await world.cluster.until(lambda: world.cluster.failures, 5)
+            assert await until(lambda: world.cluster.failures, 5)
             assert reason in world.cluster.failures[0]
             await holder.crash(power_lost=True)
 
@@ -230,7 +231,7 @@ def test_a_new_leader_has_saved_the_count_of_its_voter():
     async def story(world):
         await world.start()
         await world.node(leader(world)).crash()
-        assert await world.cluster.until(lambda: any(node.leads for node in world.cluster.nodes), 10)
+        assert await until(lambda: any(node.leads for node in world.cluster.nodes), 10)
         await world.write(1)
         winner = world.node(leader(world))
         (voter,) = (each.node.identity.node for each in world.cluster.nodes if each.up and each is not winner)
@@ -286,10 +287,10 @@ def test_a_member_of_auto_admin_with_an_older_state_costs_no_table(is_attested):
         victim._state = older
         victim.start()
         third.start()
-        assert not await world.cluster.until(world.leader, 10 if is_attested else 3)
+        assert not await until(world.leader, 10 if is_attested else 3)
         assert ("move the folder" in str(victim.service._member.tasks.error)) is is_attested
         holder.start()
-        await world.until(world.leader)
+        assert await until(world.leader, 60)
         world.check()
         await world.cluster.close()
 
@@ -306,7 +307,7 @@ def test_a_member_that_reloads_an_older_state_after_a_failed_write_stops():
         await world.settled()
         victim._state.load, victim._state.write = older.load, Mock(side_effect=OSError)
         await world.create()
-        await world.until(lambda: "lost its last writes" in str(victim.service._member.tasks.error))
+        assert await until(lambda: "lost its last writes" in str(victim.service._member.tasks.error), 60)
         await world.cluster.close()
 
     run_virtual(story())
@@ -330,12 +331,12 @@ def test_the_remedy_after_a_members_unattested_rollback_keeps_every_table(monkey
         victim._state = older
         victim.start()
         third.start()
-        await world.until(world.leader)
+        assert await until(world.leader, 60)
         await world.create()
         holder.start()
-        await world.until(lambda: victim.service._member.tasks.error)
+        assert await until(lambda: victim.service._member.tasks.error, 60)
         await victim.crash()
-        await world.until(lambda: "stop all members" in str(holder.service._member.tasks.error))
+        assert await until(lambda: "stop all members" in str(holder.service._member.tasks.error), 60)
         await asyncio.gather(*(member.crash() for member in members))
         for member in members:
             member.lose_disk()
@@ -379,7 +380,7 @@ def test_a_node_with_a_damaged_id_does_not_escape_its_attesters():
         path = "data/identity.json"
         victim.disk.flip_bit(path, read_file(victim.disk, path).index(b',"incarnation"') - 1, 0)
         victim.start()
-        assert await world.cluster.until(lambda: world.cluster.failures, 3)
+        assert await until(lambda: world.cluster.failures, 3)
         assert "identity.json names another node" in world.cluster.failures[0]
 
     run(9, story, in_memory=True)

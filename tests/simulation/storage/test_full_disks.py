@@ -15,6 +15,7 @@ import pytest
 from tests.simulation.harness.charged_stores import ChargedStores
 from tests.simulation.harness.replicas import follower, leader
 from tests.simulation.harness.snapshot_cluster import TABLE, run
+from tests.support.waiting import until
 from trizone.api.http.messages import HttpRequest
 from trizone.storagenode.core.log_errors import LogCorrupt
 from trizone.storagenode.metrics import StorageNodeMetrics
@@ -102,7 +103,7 @@ async def free(made):
 
 async def resumed(made):
     nodes = made.cluster.nodes
-    assert await made.cluster.until(lambda: not any(each.node.short_of_space for each in nodes), 10)
+    assert await until(lambda: not any(each.node.short_of_space for each in nodes), 10)
     await asyncio.sleep(1)
 
 
@@ -154,8 +155,8 @@ async def test_partitions_of_one_full_disk_are_led_and_written_elsewhere(made, a
         await made.cluster.auto_admin.crash()
     await fill([victim], 0)
     await load(made, TABLE, 10)
-    assert await made.cluster.until(lambda: not victim.leads, 2)
-    assert not await made.cluster.until(lambda: victim.leads, 20, step=0.1), "no leader returns to the full disk"
+    assert await until(lambda: not victim.leads, 2)
+    assert not await until(lambda: victim.leads, 20, step=0.1), "no leader returns to the full disk"
     await load(made, TABLE, 40)
     assert victim.node.flusher.full
     await asyncio.sleep(1)
@@ -208,7 +209,7 @@ async def test_new_tables_avoid_a_full_node(made):
     assert await put(made, table="new") == {}
     assert {each.partition_id for each in victim.hosted_all()} <= older
     # Its one older replica with items leaves the full disk too. That of the empty ledger would free nothing.
-    assert await made.cluster.until(lambda: (len(made.hosted("node-a")), len(victim.hosted_all())) == (5, 1), 120)
+    assert await until(lambda: (len(made.node("node-a").hosted_all()), len(victim.hosted_all())) == (5, 1), 120)
 
 
 @simulated()
@@ -233,7 +234,7 @@ async def test_a_replica_that_never_found_space_is_withdrawn_with_its_table(made
     await create(made, "new")
     await load(made, "new", 6)
     assert "TableDescription" in await call(made, "DeleteTable", TableName="new")
-    assert await made.cluster.until(lambda: len(victim.node.topology.partitions) == 6, 5)  # with the ledger
+    assert await until(lambda: len(victim.node.topology.partitions) == 6, 5)  # with the ledger
     assert victim.disk.list("data/partitions") == before
 
 
@@ -261,7 +262,7 @@ async def test_a_deleted_tables_stream_gives_way_when_the_disks_fill_up(made):
     await made.settle()
     assert [len(member.hosted_all()) for member in made.cluster.nodes] == [3] * 3  # with the ledger
     await fill(made.cluster.nodes, 0)
-    assert await made.cluster.until(lambda: all(len(member.hosted_all()) == 2 for member in made.cluster.nodes), 10)
+    assert await until(lambda: all(len(member.hosted_all()) == 2 for member in made.cluster.nodes), 10)
     await resumed(made)
     assert await put(made) == {}
 
@@ -274,7 +275,7 @@ async def test_delete_table_frees_a_node_whose_log_is_full_too(made):
     await load(made, "large", 20)
     assert victim.node.flusher.full
     await call(made, "DeleteTable", TableName="large")
-    assert await made.cluster.until(lambda: not victim.node.short_of_space, 5)
+    assert await until(lambda: not victim.node.short_of_space, 5)
 
 
 @simulated((TABLE, "older", "newer"))
@@ -306,7 +307,7 @@ async def test_a_start_finishes_an_interrupted_drop(made):
     registry = member.node.registry
     registry._remove_files = lambda *_: made.cluster.start_work(member.crash())
     await call(made, "DeleteTable", TableName="gone")
-    assert await made.cluster.until(lambda: member.down, 2)
+    assert await until(lambda: member.down, 2)
     assert len(files(member, "partitions")) == 3  # with the ledger
     member.start()
     await made.settle()
@@ -323,10 +324,10 @@ async def test_nodes_start_and_serve_reads_on_full_disks(made, stop):
             member.stop_cleanly()
         else:
             await member.crash()
-    assert await made.cluster.until(lambda: all(member.down for member in nodes), 5)
+    assert await until(lambda: all(member.down for member in nodes), 5)
     await fill(nodes, 0)
     made.cluster.start()
-    assert await made.cluster.until(lambda: any(member.leads for member in nodes), 5)
+    assert await until(lambda: any(member.leads for member in nodes), 5)
     await made.check_items()
 
 
@@ -360,7 +361,7 @@ async def test_a_repair_waits_for_space(made, writes):
     await asyncio.sleep(2)
     assert (victim.node.upkeep.repairs.repaired, files(victim, "snapshots")) == (0, snapshots)
     victim.disk.capacity = None
-    assert await made.cluster.until(lambda: victim.node.upkeep.repairs.repaired == 1, 30)
+    assert await until(lambda: victim.node.upkeep.repairs.repaired == 1, 30)
 
 
 @pytest.mark.parametrize("folder", ["partitions", "snapshots"])
@@ -377,7 +378,7 @@ async def test_a_replacement_replica_survives_a_disk_that_fills_up_under_it(made
     for member in (lost, spare):
         member.disk.fault = lambda _, path, disk=member.disk: disk.fill(0) if f"/{folder}/" in path else None
     lost.start()
-    assert await made.cluster.until(lambda: lost.disk.capacity or spare.disk.capacity, 20)
+    assert await until(lambda: lost.disk.capacity or spare.disk.capacity, 20)
     await asyncio.sleep(3)
     assert await put(made) == {}
     assert not files(lost, "snapshots") + files(spare, "snapshots")
@@ -398,26 +399,34 @@ async def test_a_snapshot_that_cannot_be_installed_does_not_stop_those_of_other_
     victim = await far_behind(made)
     with patch.object(SnapshotCopier, "restore", side_effect=OSError(errno.ENOSPC, "No space left")) as restore:
         victim.start()
-        assert await made.cluster.until(lambda: restore.called, 20)
+        assert await until(lambda: restore.called, 20)
         copier = victim.node.snapshots.copier
         before = copier.taken
         await load(made, "other", 50)
-        assert await made.cluster.until(lambda: copier.taken > before, 20)
+        assert await until(lambda: copier.taken > before, 20)
 
 
 @pytest.mark.parametrize(("free_bytes", "attempts"), [(RESERVE - 1, [4, 16]), (1 << 30, [12, 36])])
-@pytest.mark.usefixtures("ledger_on_first_use")
 @simulated(partitions=12, snapshot_log_bytes=4 << 10)
 async def test_snapshots_that_do_not_fit_hold_up_others_only_on_a_short_disk(made, free_bytes, attempts):
+    def own_attempts():
+        return [call.args[0] for call in begin.call_args_list if call.args[0] in victim.hosted_of(TABLE)]
+
+    def count():
+        """A short disk paces the whole node. Otherwise each partition has its own pace."""
+        return begin.call_count if free_bytes < RESERVE else len(own_attempts())
+
     victim = await far_behind(made)
     with (
         patch.object(victim.disk, "free", return_value=free_bytes),
         patch.object(Installer, "_begin", side_effect=OSError(errno.ENOSPC, "No space left")) as begin,
     ):
         victim.start()
-        assert await made.cluster.until(lambda: begin.called, 20)
-        assert [await asyncio.sleep(seconds) or begin.call_count for seconds in (4, 15)] == attempts
-    assert len({call.args[0] for call in begin.call_args_list}) == 12, "each partition gets its turn"
+        assert await until(lambda: begin.called, 20)
+        assert [await asyncio.sleep(seconds) or count() for seconds in (4, 15)] == attempts
+        assert await until(lambda: len(own_attempts()) >= 12)
+    assert len(set(own_attempts()[:12])) == 12, "each partition gets its turn"
+    )
     await made.settle(30)
 
 
@@ -433,7 +442,7 @@ async def test_a_repair_does_not_use_a_download_that_is_not_installed(made):
 
     with patch.object(Installer, "_put_in_place", after_a_repair):
         victim.start()
-        assert await made.cluster.until(lambda: repairs, 20)
+        assert await until(lambda: repairs, 20)
 
 
 @simulated(log_bytes_max=512 << 10)
@@ -444,16 +453,15 @@ async def test_a_log_over_its_bound_is_named_in_the_error(made):
 
 
 @pytest.mark.slow
-@pytest.mark.usefixtures("ledger_on_first_use")
 @simulated(partitions=900, log_segment_bytes=4 << 20, log_bytes_max=1 << 30)
 async def test_more_leaders_than_one_window_of_elections_leave_a_full_disk(made):
     victim, *others = made.cluster.nodes
     await fill([victim], 0)
 
     def led_elsewhere():
-        return sum(hosted.serving for member in others for hosted in member.hosted_all())
+        return sum(hosted.serving for member in others for hosted in member.hosted_of(TABLE))
 
-    assert await made.cluster.until(lambda: led_elsewhere() == 900, 3, step=0.1)
+    assert await until(lambda: led_elsewhere() == 900, 3, step=0.1)
 
 
 def corrupt_log(member, hosted):
@@ -509,32 +517,32 @@ async def damaged_with_room_for(made, snapshots, damage):
 @simulated()
 async def test_a_repair_waits_for_space_rather_than_delete_a_snapshot_that_may_be_intact(made, damage):
     member, (own,) = await damaged_with_room_for(made, 1.2, damage)
-    assert not await made.cluster.until(lambda: not member.disk.exists(own), 20)
+    assert not await until(lambda: not member.disk.exists(own), 20)
     assert "disk space" in member.hosted_all()[0].health.blocking_reason
     await free(made)
-    assert await made.cluster.until(lambda: member.node.upkeep.repairs.repaired, 30)
+    assert await until(lambda: member.node.upkeep.repairs.repaired, 30)
 
 
 @simulated()
 async def test_a_repair_that_needs_the_space_of_its_useless_snapshot_succeeds_at_the_first_attempt(made):
     member, _ = await damaged_with_room_for(made, 1.2, diverge)
-    assert await made.cluster.until(lambda: member.node.upkeep.repairs.repaired, RETRY_INTERVAL_S)
+    assert await until(lambda: member.node.upkeep.repairs.repaired, RETRY_INTERVAL_S)
 
 
 @simulated(partitions=2)
 async def test_damaged_replicas_make_room_for_each_other(made):
     member, _ = await damaged_with_room_for(made, 0.5, diverge)
-    assert await made.cluster.until(lambda: member.node.upkeep.repairs.repaired, 30)
+    assert await until(lambda: member.node.upkeep.repairs.repaired, 30)
 
 
 @pytest.mark.parametrize("damage", [diverge, corrupt_store_and_snapshot])
 @simulated()
 async def test_a_repair_that_lacks_space_frees_its_useless_snapshot_for_other_replicas(made, damage):
     member, (own,) = await damaged_with_room_for(made, 0.5, damage)
-    assert await made.cluster.until(lambda: not member.disk.exists(own), 20)
+    assert await until(lambda: not member.disk.exists(own), 20)
     assert not member.node.upkeep.repairs.repaired
     await free(made)
-    assert await made.cluster.until(lambda: member.node.upkeep.repairs.repaired, 30)
+    assert await until(lambda: member.node.upkeep.repairs.repaired, 30)
 
 
 @simulated()
@@ -546,11 +554,11 @@ async def test_a_replica_that_repairs_itself_while_a_download_starts_keeps_its_s
     installer, own = member.node.snapshots.installer, snapshot_file(member, hosted)
     offered = installer._folder.newest(hosted.partition_id, hosted.replica.replica).manifest
     member.process.call(partial(hosted.events.damaged, hosted, Damage.STORE, "a row is lost"))
-    assert await made.cluster.until(installer._copier.bulk.locked, 1, step=0.0001)
+    assert await until(installer._copier.bulk.locked, 1, step=0.0001)
     assert hosted.health.is_damaged
     hosted.replica.snapshots.request_repair(offered.position)
     download = await installer._begin(hosted, _Fetch(), encode_manifest(offered), None)
     hosted.replica.snapshots.cancel_repair()
-    assert await made.cluster.until(lambda: not hosted.health.is_damaged, 1)
+    assert await until(lambda: not hosted.health.is_damaged, 1)
     assert member.disk.exists(own)
     assert download is None

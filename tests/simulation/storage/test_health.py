@@ -11,6 +11,7 @@ import pytest
 from tests.simulation.faults.splits import order_split
 from tests.simulation.harness.replicas import follower, leader, replica
 from tests.simulation.harness.snapshot_cluster import TABLE, run
+from tests.support.waiting import until
 from trizone.storagenode.control.replica_reports import problem_of
 from trizone.storagenode.feeds.reader_loop import ReaderLoop
 from trizone.storagenode.replicas.health import Damage, ReplicaHealth
@@ -90,7 +91,7 @@ async def every_expired_item_is_deleted(world):
     await call(
         world, "UpdateTimeToLive", TableName=TABLE, TimeToLiveSpecification={"Enabled": True, "AttributeName": "until"}
     )
-    assert await world.cluster.until(lambda: not replica(world, "node-a").partition.applied.items, 60, step=1)
+    assert await until(lambda: not replica(world, "node-a").partition.applied.items, 60, step=1)
 
 
 async def a_stranded_replica_that_hides_rows_serves_none(world):
@@ -98,7 +99,7 @@ async def a_stranded_replica_that_hides_rows_serves_none(world):
     hide_a_row(hosted)
     with patch.multiple(member.node.upkeep.repairs, _rebuild_locally=skip, _hand_over=skip, _ask_peers=skip):
         member.process.call(hosted.events.damaged, hosted, Damage.ROW, "a bit flipped")
-        assert await world.cluster.until(lambda: problem_of(hosted) == "stranded", 1)
+        assert await until(lambda: problem_of(hosted) == "stranded", 1)
     reply = await world.client.call_once("Scan", {"TableName": TABLE, "ConsistentRead": True})
     assert reply.error == "InternalServerError"
 
@@ -113,7 +114,7 @@ async def the_last_good_snapshot_stays(world):
     hide_a_row(hosted)
     await asyncio.gather(take(), take())  # the second one finds the replica under repair
     assert member.disk.list("data/snapshots") == good
-    assert await world.cluster.until(lambda: member.node.upkeep.repairs.repaired, 5)
+    assert await until(lambda: member.node.upkeep.repairs.repaired, 5)
 
 
 async def a_restart_does_not_forget_a_verdict(world):
@@ -123,17 +124,17 @@ async def a_restart_does_not_forget_a_verdict(world):
     await asyncio.sleep(0.5)
     await member.crash(power_lost=True)
     member.start()
-    assert await world.cluster.until(member.hosted_all, 5, step=0.001)
+    assert await until(member.hosted_all, 5, step=0.001)
     assert list(map(problem_of, member.hosted_all())) == ["repairing"]
-    assert await world.cluster.until(lambda: member.node.snapshots.installer.installed, 10)
+    assert await until(lambda: member.node.snapshots.installer.installed, 10)
 
 
 async def a_verdict_voids_a_running_local_repair(world):
     member, hosted = await filled(world, follower)
     member.process.call(hosted.events.damaged, hosted, Damage.ROW, "a bit flipped")
-    assert await world.cluster.until(member.node.snapshots.copier.bulk.locked, 1, step=0.00001)
+    assert await until(member.node.snapshots.copier.bulk.locked, 1, step=0.00001)
     member.process.call(hosted.events.damaged, hosted, Damage.DIVERGED, "it differs")
-    assert await world.cluster.until(lambda: member.node.snapshots.installer.installed, 10)
+    assert await until(lambda: member.node.snapshots.installer.installed, 10)
 
 
 async def a_store_serves_no_read_before_it_is_replayed(world):

@@ -4,6 +4,7 @@ import pytest
 
 from tests.simulation.harness.replicas import MANY, follower, installed, leader, replica
 from tests.simulation.harness.snapshot_cluster import run
+from tests.support.waiting import until
 from trizone.cluster.wire.replication_pb2 import SnapshotReply
 from trizone.storagenode.snapshots.source import SnapshotSource
 
@@ -29,7 +30,7 @@ def test_the_longest_log_and_the_only_state_are_on_different_nodes(monkeypatch, 
         for name in empty.disk.list("data/snapshots"):
             empty.disk.remove(f"data/snapshots/{name}")
         empty.start()
-        assert await made.cluster.until(lambda: any(each.store_state.is_fetching for each in empty.hosted_all()), 10)
+        assert await until(lambda: any(each.store_state.is_fetching for each in empty.hosted_all()), 10)
         await behind.crash()
         await made.write(5)
         await first.crash()
@@ -39,7 +40,7 @@ def test_the_longest_log_and_the_only_state_are_on_different_nodes(monkeypatch, 
             empty.start()
         behind.start()
 
-        assert await made.cluster.until(lambda: any(each.serving for each in empty.hosted_all()), 20)
+        assert await until(lambda: any(each.serving for each in empty.hosted_all()), 20)
         assert installed(made, empty.name) == 1
         first.start()
         await made.settle()

@@ -9,6 +9,7 @@ import pytest
 
 from tests.simulation.harness.replicas import MANY, follower, replica
 from tests.simulation.harness.snapshot_cluster import run
+from tests.support.waiting import until
 from trizone.storagenode.replicas.health import Damage
 from trizone.storagenode.storage import stop_files
 
@@ -52,7 +53,7 @@ def test_an_idle_replica_with_a_trimmed_log_replaces_a_missing_snapshot():
         for name in node.disk.list("data/snapshots"):
             node.disk.remove(f"data/snapshots/{name}")
         node.start()
-        assert await world.cluster.until(lambda: len(node.disk.list("data/snapshots")) == 2, 30)
+        assert await until(lambda: len(node.disk.list("data/snapshots")) == 2, 30)
         assert node.node.snapshots.installer.installed == 0
 
     run(1, story, in_memory=True)
@@ -67,7 +68,7 @@ def test_starts_that_stop_at_a_read_error_do_not_count_as_crashes():
         for _ in range(stop_files.UNSTEADY_MAX):
             node.start()
             fail_reads(node, ".manifest")
-            assert await world.cluster.until(lambda: node.down, 5)
+            assert await until(lambda: node.down, 5)
         assert stop_files.last_stop(node.disk, "data").trusted
 
     run(1, story, in_memory=True)

@@ -6,6 +6,7 @@ from unittest.mock import patch
 import pytest
 
 from tests.simulation.harness.snapshot_cluster import run
+from tests.support.waiting import until
 from trizone.storagenode.control.replica_reports import replica_report
 from trizone.storagenode.node import Seams
 from trizone.storagenode.replicas.health import HealthState
@@ -28,7 +29,7 @@ async def start_alone(world, name="node-a"):
     """Without a quorum, the replica stays as it has started."""
     member = world.node(name)
     member.start()
-    assert await world.cluster.until(lambda: member.hosted_all() and member.node.address, 5.0, step=0.001)
+    assert await until(lambda: member.hosted_all() and member.node.address, 5.0, step=0.001)
     return member.hosted_all()[0]
 
 
@@ -70,7 +71,7 @@ def test_a_busy_store_goes_back_a_little_and_does_not_serve_even_after_a_kill():
         for _ in range(8):
             await world.write(10)
             await asyncio.sleep(0.3)
-        assert await world.cluster.until(lambda: world.hosted("node-a")[0].store.checkpoints.is_current, 5.0)
+        assert await until(lambda: world.hosted("node-a")[0].store.checkpoints.is_current, 5.0)
         position = world.hosted("node-a")[0].store.applied().position
         await world.write(10)
         await cut_all(world)
@@ -152,7 +153,7 @@ def test_a_postponed_restore_needs_room_for_its_rows_but_no_reserve(monkeypatch)
                 await asyncio.sleep(2)
                 assert hosted.store_state.is_postponed
                 with free_space(rows):
-                    assert await world.cluster.until(lambda: not hosted.store_state.is_postponed, 5.0)
+                    assert await until(lambda: not hosted.store_state.is_postponed, 5.0)
             await recover(world)
 
     run(1, story, expected_errors=("short of space",))
@@ -199,7 +200,7 @@ def test_a_clean_stop_loses_nothing_if_it_has_no_time_for_checkpoints(monkeypatc
         member, (hosted,) = world.node("node-a"), world.hosted("node-a")
         position, checkpoints = hosted.store.applied().position, hosted.store.checkpoints
         member.stop_cleanly()
-        assert await world.cluster.until(lambda: member.down, 5.0)
+        assert await until(lambda: member.down, 5.0)
         assert checkpoints.is_current == bool(seconds)
         member.lose_power()
         assert (await start_alone(world)).store.applied().position >= position

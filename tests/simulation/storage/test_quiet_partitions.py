@@ -8,6 +8,7 @@ import pytest
 from tests.simulation.faults.splits import order_split
 from tests.simulation.harness.client import numbered
 from tests.simulation.harness.snapshot_cluster import TABLE, run
+from tests.support.waiting import until
 from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.features import Feature
 from trizone.storagenode.state.commands.forgetting import load_forgotten
@@ -35,7 +36,7 @@ def remembered(world):
 async def split(world):
     parent = replicas(world)[0]
     await order_split(world.cluster, "job", parent.table_id, parent.partition_id, b"")
-    assert await world.cluster.until(lambda: parent.children_durable, 30)
+    assert await until(lambda: parent.children_durable, 30)
 
 
 async def cut_power(world):
@@ -58,7 +59,7 @@ def test_forgotten_ids_do_not_return_and_one_entry_is_enough(before, after):
         await world.write(40)
         await before(world)
         assert remembered(world) >= 3 * 40
-        assert await world.cluster.until(lambda: not remembered(world), 3 * QUIET_S)
+        assert await until(lambda: not remembered(world), 3 * QUIET_S)
         await after(world)
         await world.settle()
         assert not remembered(world)
@@ -118,6 +119,6 @@ def test_no_entry_is_written_that_an_older_node_cannot_read():
         with patch.object(Topology, "enabled", lambda _, feature: feature < Feature.QUIET_PARTITIONS):
             await asyncio.sleep(3 * QUIET_S)
             assert remembered(world)
-        assert await world.cluster.until(lambda: not remembered(world), 3 * QUIET_S)
+        assert await until(lambda: not remembered(world), 3 * QUIET_S)
 
     run(1, story, in_memory=True)

@@ -12,6 +12,7 @@ import pytest
 
 from tests.simulation.harness.replicas import damage_snapshots, follower, leader, numbers, replica
 from tests.simulation.harness.snapshot_cluster import TABLE, SnapshotCluster, run
+from tests.support.waiting import until
 from trizone.api.http.messages import HttpRequest, HttpResponse
 from trizone.dynamo.keys import partition_hash
 from trizone.storagenode.replicas.applier import GATHER_SECONDS
@@ -64,7 +65,7 @@ def flip(hosted: HostedReplica) -> None:
 
 async def repaired(made: SnapshotCluster, name: str, seconds: float = FOUND_SECONDS) -> None:
     """Wait until the node has repaired a replica."""
-    assert await made.cluster.until(lambda: numbers(made, name)[3] == 1, seconds), f"{name} was not repaired"
+    assert await until(lambda: numbers(made, name)[3] == 1, seconds), f"{name} was not repaired"
 
 
 async def get(made: SnapshotCluster, key: str, *, consistent: bool = True) -> HttpResponse:
@@ -175,7 +176,7 @@ def test_the_one_whole_replica_mends_the_two_others() -> None:
         for victim in (first, others[0]):
             damage_snapshots(made, victim)
             flip(replica(made, victim))
-        assert await made.cluster.until(lambda: numbers(made, first)[3] + numbers(made, others[0])[3] == 2, 120.0)
+        assert await until(lambda: numbers(made, first)[3] + numbers(made, others[0])[3] == 2, 120.0)
         await made.settle()
         assert is_right(made, KEY, await get(made, KEY))
         made.check()
@@ -257,7 +258,7 @@ def test_a_store_that_cannot_be_written_is_made_anew(whose: Callable[[SnapshotCl
             node = made.node(victim).node
             assert node is not None
             node.upkeep.repairs.repaired += 1
-            await made.cluster.until(lambda: not replica(made, victim).health.is_damaged, FOUND_SECONDS)
+            await until(lambda: not replica(made, victim).health.is_damaged, FOUND_SECONDS)
             await made.settle()
         made.check()
         await made.check_items()

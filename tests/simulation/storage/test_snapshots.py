@@ -14,6 +14,7 @@ import pytest
 from tests.simulation.harness.replicas import MANY, follower, installed, leader, replica
 from tests.simulation.harness.snapshot_cluster import SMALL, SnapshotCluster, run
 from tests.support.tiers import tiered
+from tests.support.waiting import until
 from trizone.api.http.messages import HttpRequest, HttpResponse
 from trizone.cluster.runtime.ballast import PIECES
 from trizone.cluster.wire.replication_pb2 import SnapshotReply
@@ -119,7 +120,7 @@ async def restart_without_state(made: SnapshotCluster) -> str:
     (name,) = [name for name in member.disk.list("data/snapshots") if name.endswith(".data")]
     member.disk.flip_bit(f"data/snapshots/{name}", 5000, 3)
     member.start()
-    assert await made.cluster.until(lambda: member.node is not None and bool(member.node.address), 5.0)
+    assert await until(lambda: member.node is not None and bool(member.node.address), 5.0)
     return member.name
 
 
@@ -156,7 +157,7 @@ def test_an_idle_partition_retries_a_failed_installation_less_and_less_often(mon
 
     async def story(made: SnapshotCluster) -> None:
         away = await restart_without_state(made)
-        assert await made.cluster.until(lambda: len(times) > 5, 200, step=1)
+        assert await until(lambda: len(times) > 5, 200, step=1)
         await made.settle()
         assert [later - earlier for earlier, later in pairwise(times)] == pytest.approx([5, 10, 20, 40, 60], abs=2)
         assert installed(made, away) == 1
@@ -178,10 +179,10 @@ def test_a_repair_does_not_wait_for_retries_with_a_leader_whose_rows_are_damaged
 
         monkeypatch.setattr(Installer, "_build_store", damaged_at_the_leader)
         away = await restart_without_state(made)
-        assert await made.cluster.until(lambda: len(failures) == 4, 60, step=1)
+        assert await until(lambda: len(failures) == 4, 60, step=1)
         hosted = replica(made, away)
         hosted.events.damaged(hosted, Damage.STORE, "a bit flipped")
-        assert await made.cluster.until(lambda: installed(made, away), 10)
+        assert await until(lambda: installed(made, away), 10)
         await made.check_items()
 
     run(5, story, expected_errors=("is of no use", "has lost its state", "a bit flipped"))
@@ -206,16 +207,15 @@ def test_a_repair_does_not_wait_for_a_leader_that_cannot_take_a_snapshot(monkeyp
 
     async def story(made: SnapshotCluster) -> None:
         away = await restart_without_state(made)
-        assert await made.cluster.until(lambda: requests, 5)
+        assert await until(lambda: requests, 5)
         hosted = replica(made, away)
         hosted.events.damaged(hosted, Damage.STORE, "a bit flipped")
-        assert await made.cluster.until(lambda: installed(made, away), 30, step=0.5)
+        assert await until(lambda: installed(made, away), 30, step=0.5)
         await made.check_items()
 
     run(5, story, expected_errors=("is of no use", "has lost its state", "a bit flipped"))
 
 
-@pytest.mark.usefixtures("ledger_on_first_use")
 def test_a_fetch_that_gets_nothing_makes_way_for_other_partitions(monkeypatch):
     monkeypatch.setattr("trizone.storagenode.snapshots.installer.FETCHES_MAX", 1)
 
@@ -224,15 +224,21 @@ def test_a_fetch_that_gets_nothing_makes_way_for_other_partitions(monkeypatch):
         await made.node("node-a").crash()
         await made.write(2 * MANY)
         await made.rest()
+        own = {each.partition_id for each in made.hosted("node-b")}
+
+        def is_first_asked(hosted):
+            return hosted.partition_id == requests[0].partition if requests else hosted.partition_id in own
+
+        def filled():
+            return sum(each.partition.applied.items > 0 for each in made.hosted("node-a"))
+
         with monkeypatch.context() as patch:
-            requests = withhold_snapshots(
-                patch, lambda each: not requests or each.partition_id == requests[0].partition
-            )
+            requests = withhold_snapshots(patch, is_first_asked)
             made.node("node-a").start()
-            assert await made.cluster.until(lambda: requests, 5)
-            assert await made.cluster.until(lambda: installed(made, "node-a") == 1, 30, step=0.5)
+            assert await until(lambda: requests, 5)
+            assert await until(lambda: filled() == 1, 30, step=0.5)
         await made.settle()
-        assert installed(made, "node-a") == 2
+        assert filled() == 2
         made.check()
 
     run(5, story, partitions=2)
@@ -252,7 +258,7 @@ def test_a_download_resumes_after_many_unanswered_calls(monkeypatch):
         await made.write(2 * MANY)
         await made.rest()
         made.node("node-a").start()
-        assert await made.cluster.until(lambda: chunks and installed(made, "node-a"), 40, step=0.5)
+        assert await until(lambda: chunks and installed(made, "node-a"), 40, step=0.5)
         assert chunks.count(1) == 50
         assert chunks == sorted(chunks)
 
@@ -271,7 +277,7 @@ def test_a_repair_keeps_a_snapshot_that_was_installed_while_it_waited(monkeypatc
 
     async def story(made: SnapshotCluster) -> None:
         member = made.node(await restart_without_state(made))
-        assert await made.cluster.until(lambda: member.node.upkeep.repairs.repaired, 30, step=0.5)
+        assert await until(lambda: member.node.upkeep.repairs.repaired, 30, step=0.5)
         assert any(name.endswith(".data") for name in member.disk.list("data/snapshots"))
         await made.check_items()
 
@@ -288,7 +294,7 @@ def test_the_pause_between_the_sources_of_a_repair_does_not_grow(monkeypatch):
 
     async def story(made: SnapshotCluster) -> None:
         await damage_a_follower(made, fault=Damage.DIVERGED)
-        assert await made.cluster.until(lambda: len(times) >= 4, 60, step=1)
+        assert await until(lambda: len(times) >= 4, 60, step=1)
         assert times[3] - times[2] == pytest.approx(5, abs=1)
 
     monkeypatch.setattr(Installer, "_begin", failing)
@@ -324,16 +330,16 @@ def test_a_store_that_cannot_be_renamed_leaves_no_replica_without_state(monkeypa
 
     async def story(made: SnapshotCluster) -> None:
         member = made.node(await cause(made))
-        assert await made.cluster.until(lambda: not left, 5)
+        assert await until(lambda: not left, 5)
         if stops:
-            assert await made.cluster.until(lambda: made.cluster.failures, 5)
+            assert await until(lambda: made.cluster.failures, 5)
             await member.crash()
             assert all("the rename failed" in failure for failure in made.cluster.failures)
             made.cluster.failures.clear()
             member.start()
         await made.write(20)
         await made.settle()
-        assert await made.cluster.until(lambda: replica(made, member.name).health.serves, 10)
+        assert await until(lambda: replica(made, member.name).health.serves, 10)
         await made.settle()
         made.check()
         await made.check_items()
@@ -377,7 +383,7 @@ def test_a_finished_transfer_does_not_fill_the_log_before_it_times_out(hands_ove
             hosted = replica(made, source)
             now = made.node(source).clock.boottime()
             hosted.perform(hosted.replica.elections.hand_over(replica(made, away).replica.replica, now))
-            assert await made.cluster.until(lambda: replica(made, away).serving, 5)
+            assert await until(lambda: replica(made, away).serving, 5)
         for _ in range(12):
             await made.write(MANY // 4)
             await asyncio.sleep(0.3)
@@ -397,7 +403,7 @@ def test_while_a_state_is_made_of_the_log_because_its_snapshot_is_damaged_the_lo
         member = made.node(away)
         node = member.node
         assert node is not None
-        assert await made.cluster.until(lambda: node.snapshots.copier.taken > 0, 10.0)
+        assert await until(lambda: node.snapshots.copier.taken > 0, 10.0)
         assert replica(made, away).replica.first_position == 1
         await member.crash(power_lost=True)
         member._forget_stores()
@@ -408,7 +414,7 @@ def test_while_a_state_is_made_of_the_log_because_its_snapshot_is_damaged_the_lo
             if other is not member:
                 made.cluster.network.cut(away, other.name)
         member.start()  # and nobody tells it what is committed
-        assert await made.cluster.until(lambda: member.node is not None and bool(member.node.address), 5.0)
+        assert await until(lambda: member.node is not None and bool(member.node.address), 5.0)
         assert replica(made, away).replica.applied == 0
         await asyncio.sleep(KEPT_SECONDS)
         await made.rest()
@@ -422,17 +428,17 @@ def test_while_a_state_is_made_of_the_log_because_its_snapshot_is_damaged_the_lo
     run(15, story, log_keep_seconds=KEPT_SECONDS, expected_errors=("is of no use",))
 
 
-@pytest.mark.usefixtures("ledger_on_first_use")
 def test_the_log_stays_within_its_bound_though_idle_partitions_pin_it() -> None:
     bound = 2 << 20
 
     async def story(made: SnapshotCluster) -> None:
-        await made.start(("items", *(f"idle-{number}" for number in range(9))))
+        tables = ("items", *(f"idle-{number}" for number in range(9)))
+        await made.start(tables)
         for round_ in range(6):
             await made.write(MANY // 2, keys=5)
             for member in made.cluster.nodes:
                 assert log_size(made, member.name) <= bound, f"round {round_}"
-        assert len(made.hosted("node-a")) == 30
+        assert [len(made.hosted("node-a", table)) for table in tables] == [3] * 10
         for member in made.cluster.nodes:
             assert member.node is not None
             assert member.node.log.oldest_segment > 1
@@ -541,8 +547,8 @@ async def break_one(made: SnapshotCluster, random: Random) -> None:
     power_lost = random.random() < 0.5
     if random.random() < 0.7:
         member.crash_at(random.choice(("write", "sync")), random.randint(0, 60), power_lost=power_lost)
-        await made.cluster.until(lambda: member.down, 1.0)
+        await until(lambda: member.down, 1.0)
     await member.crash(power_lost=power_lost)
     await asyncio.sleep(random.choice((0.0, 0.2, 1.5)))
-    assert await made.cluster.until(lambda: member.down, 1.0)
+    assert await until(lambda: member.down, 1.0)
     member.start()

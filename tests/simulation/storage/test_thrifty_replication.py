@@ -13,6 +13,7 @@ from tests.simulation.harness.shape import Shape
 from tests.simulation.scenarios.scenario import make_table, started
 from tests.simulation.workloads.bank import ACCOUNTS, account, table_definition
 from tests.support.simulated.virtual_loop import run_virtual
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.extended
 
@@ -24,7 +25,7 @@ async def _start(delay):
     await started(cluster)
     client = SimulatedClient(cluster, "client")
     await make_table(client, table_definition(ACCOUNTS))
-    assert await cluster.until(lambda: converged(cluster), 10)
+    assert await until(lambda: converged(cluster), 10)
     return cluster, client, [member for member in cluster.nodes if not member.leads]
 
 

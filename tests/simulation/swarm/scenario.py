@@ -24,6 +24,7 @@ from tests.simulation.swarm.disk_errors import DiskErrors
 from tests.simulation.swarm.plans import SwarmPlan, draw_swarm
 from tests.simulation.swarm.thresholds import LOWERED, lowered
 from tests.simulation.workloads.items import TABLE, table_definition
+from tests.support.waiting import until
 
 LOSING_LOGS: Final = ("wiped disk", "restored disk", "flipped bit in the log")
 LOG_REPLICAS_S: Final = 15.0
@@ -91,7 +92,7 @@ class _Swarm(ItemScenario):
 
         self.storm.kept_down.add(node)
         await node.crash()
-        if not await cluster.until(stand_in, LOG_REPLICAS_S, step=0.1):
+        if not await until(stand_in, LOG_REPLICAS_S, step=0.1):
             raise Failed(f"no log replica stands in for {node.name}:\n{describe(cluster)}")
         cluster.totals["storms with log replicas"] += 1
         cluster.start_work(bring_back())
@@ -100,9 +101,9 @@ class _Swarm(ItemScenario):
         """Let one zone keep a fault, as soon as the nodes have read their disks and show that it can be spared."""
         cluster, storm, lasting = self.cluster, self.storm, self._plan.lasting
         await storm.heal()
-        if not await cluster.until(self._tables_are_usable, MOVED_SECONDS, step=0.05):
+        if not await until(self._tables_are_usable, MOVED_SECONDS, step=0.05):
             raise Failed("a table stays unfinished, or its key refused")
-        if not await cluster.until(lambda: any(self._spare_zones()), MOVED_SECONDS, step=0.005):
+        if not await until(lambda: any(self._spare_zones()), MOVED_SECONDS, step=0.005):
             raise Failed(f"the cluster never again survives the loss of a zone:\n{describe(cluster)}")
         zone = storm.random.choice(list(self._spare_zones()))
         storm.counts[f"lasting {lasting}"] += 1

@@ -12,6 +12,7 @@ from tests.simulation.harness.shape import draw_shape
 from tests.simulation.scenarios.bank import FREE_SECONDS, make_tables
 from tests.simulation.scenarios.scenario import SERVES_AGAIN_SECONDS, Failed, Scenario, StormPlan
 from tests.simulation.workloads.bank import ACCOUNTS, RECEIPTS
+from tests.support.waiting import until
 
 BURST, ITEMS = 16, 150
 PLAN = StormPlan(seconds=12, clients=2, think=(0.0, 0.5))
@@ -51,7 +52,7 @@ class Bursts(Scenario):
             self._acknowledged.add(name)
 
     async def look(self):
-        if not await self.cluster.until(lambda: not marks_left(self.cluster), FREE_SECONDS):
+        if not await until(lambda: not marks_left(self.cluster), FREE_SECONDS):
             raise Failed(f"items stay marked: {marks_left(self.cluster)}")
         await self.settled(SERVES_AGAIN_SECONDS)
 

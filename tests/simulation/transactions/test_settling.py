@@ -9,6 +9,7 @@ import pytest
 
 from tests.simulation.checkers.bank import marks_left
 from tests.simulation.harness.snapshot_cluster import TABLE, run
+from tests.support.waiting import until
 from trizone.api.http.messages import HttpRequest
 from trizone.router.transactions.keep_alive import SECONDS_MAX
 
@@ -26,7 +27,7 @@ async def with_slow_prepares(world, seconds, phase=0):
     """Start a transaction whose marks are set at once, while the replies take this long."""
     await world.start()
     assert (await transact(world, "creates the ledger")).status == 200
-    assert await world.cluster.until(lambda: not marks_left(world.cluster), 5)
+    assert await until(lambda: not marks_left(world.cluster), 5)
     await asyncio.sleep(phase)  # against the nodes' sweeps
     executor = world.cluster.routers[0].router.executor
     call_all = executor.call_all
@@ -38,7 +39,7 @@ async def with_slow_prepares(world, seconds, phase=0):
 
     executor.call_all = slowly
     answer = transact(world, "token")
-    assert await world.cluster.until(lambda: marks_left(world.cluster), 1)
+    assert await until(lambda: marks_left(world.cluster), 1)
     return answer
 
 
@@ -60,7 +61,7 @@ def test_the_items_of_a_coordinator_that_dies_or_hangs_become_free(dies_after, f
         if dies_after:
             await asyncio.sleep(dies_after)
             await world.cluster.routers[0].crash()
-        assert await world.cluster.until(lambda: not marks_left(world.cluster), free_within, step=0.1)
+        assert await until(lambda: not marks_left(world.cluster), free_within, step=0.1)
 
     run(1, story, partitions=2, in_memory=True)
 
@@ -79,7 +80,7 @@ def test_a_retry_is_not_held_up_by_a_dead_attempt_while_leaders_keep_changing():
 
         changing = asyncio.ensure_future(change_leaders())
         cluster.start()
-        assert await cluster.until(lambda: cluster.routers[0].ready, 5)
+        assert await until(lambda: cluster.routers[0].ready, 5)
         answers = [(await transact(world, "token")).body for _ in range(7)]
         changing.cancel()
         assert answers == [b"{}"] * 7

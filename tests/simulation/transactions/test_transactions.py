@@ -20,6 +20,7 @@ from tests.simulation.scenarios.bank import FREE_SECONDS, Plan, run_bank, start
 from tests.simulation.workloads.bank import ACCOUNTS, RECEIPTS
 from tests.support.simulated.virtual_loop import run_virtual
 from tests.support.tiers import distinct, tiered
+from tests.support.waiting import until
 from trizone.api.http.messages import HttpRequest, HttpResponse
 
 pytestmark = pytest.mark.extended
@@ -83,11 +84,11 @@ async def _trial(cluster: SimulatedCluster, victim: Member, number: int) -> str:
     await victim.crash()
     await asyncio.sleep(0.2)
     victim.start()
-    assert await cluster.until(lambda: all(router.ready for router in cluster.routers), 5.0)
+    assert await until(lambda: all(router.ready for router in cluster.routers), 5.0)
     (answer,) = await asyncio.gather(answered, return_exceptions=True)
-    assert await cluster.until(lambda: converged(cluster), 5.0), describe(cluster)
-    assert await cluster.until(lambda: not marks_left(cluster), FREE_SECONDS), marks_left(cluster)
-    assert await cluster.until(lambda: converged(cluster), 5.0), describe(cluster)
+    assert await until(lambda: converged(cluster), 5.0), describe(cluster)
+    assert await until(lambda: not marks_left(cluster), FREE_SECONDS), marks_left(cluster)
+    assert await until(lambda: converged(cluster), 5.0), describe(cluster)
     present = {name in set(_names(cluster)) for name in names}
     assert len(present) == 1, f"after {number} steps: {sorted(set(_names(cluster)))}"
     if isinstance(answer, HttpResponse):

@@ -8,6 +8,7 @@ from contextlib import suppress
 from dataclasses import replace
 
 from tests.support.samples.autoadmin import CLUSTER, nodes
+from tests.support.waiting import eventually_async
 from trizone.autoadmin.consensus.state import MemoryState, StateStore
 from trizone.autoadmin.service import AutoAdmin
 from trizone.cluster.catalog.convert import node_to_wire, update_from_wire, update_to_wire
@@ -22,12 +23,6 @@ from trizone.cluster.wire import admin_pb2, common_pb2, node_pb2
 from trizone.dynamo.table import Table, decode_table, encode_table
 
 ADDRESS = "127.0.0.1:7000"
-
-
-async def until(condition: Callable[[], bool]) -> None:
-    """Let others run until `condition` holds, for what no event tells of."""
-    while not condition():  # noqa: ASYNC110
-        await asyncio.sleep(0)
 
 
 class ManualClock(SoleClock):
@@ -49,18 +44,15 @@ class Watched:
     def __init__(self) -> None:
         self.topology = Topology()
         self.updates: list[common_pb2.CatalogUpdate] = []
-        self._changed = asyncio.Condition()
 
     async def take(self, message: bytes) -> None:
         update = common_pb2.CatalogUpdate.FromString(message)
         self.updates.append(update)
         self.topology = self.topology.with_update(update_from_wire(update))
-        async with self._changed:
-            self._changed.notify_all()
 
-    async def until(self, condition: Callable[[Topology], bool]) -> None:
-        async with self._changed:
-            await self._changed.wait_for(lambda: condition(self.topology))
+    async def shows(self, condition: Callable[[Topology], bool]) -> None:
+        """Wait for a catalog that meets the condition."""
+        await eventually_async(lambda: condition(self.topology))
 
 
 class FakeNode:
@@ -180,7 +172,7 @@ class World:
         for node in self.nodes:
             await node.start()
         for node in self.nodes:
-            await node.view.until(lambda topology: len(topology.nodes) == len(self.nodes))
+            await node.view.shows(lambda topology: len(topology.nodes) == len(self.nodes))
 
     async def kill(self) -> None:
         """Kill auto-admin as SIGKILL does."""

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import json
-from collections.abc import Callable
 from typing import Any
 
 import pytest
@@ -12,6 +11,7 @@ from prometheus_client import CollectorRegistry, generate_latest
 
 from tests.support.fakes.router import CLUSTER
 from tests.support.simulated.machine import SeededRandom
+from tests.support.waiting import eventually_async
 from tests.unit.router.empty_admin import EmptyAutoAdmin
 from trizone.cluster.clients.survey import Survey
 from trizone.cluster.net.listener import bind
@@ -53,17 +53,10 @@ async def ask(address: str, request: bytes = LIST) -> bytes:
     return answer
 
 
-async def until(true: Callable[[], bool]) -> None:
-    """Let the loop turn until something is so."""
-    async with asyncio.timeout(5):
-        while not true():  # noqa: ASYNC110 (sockets are real here: there is no event to wait for)
-            await asyncio.sleep(0)
-
-
 async def test_it_serves_once_it_has_a_catalog(auto_admin: EmptyAutoAdmin) -> None:
     router = router_of(auto_admin)
     starting = asyncio.create_task(router.start(shared=False))
-    await until(lambda: bool(auto_admin.watchers))
+    await eventually_async(lambda: bool(auto_admin.watchers))
     assert auto_admin.watchers == [router.address]
     with pytest.raises(ConnectionRefusedError):
         await connect(router.address)
@@ -138,7 +131,7 @@ async def test_stop_finishes_what_is_under_way(auto_admin: EmptyAutoAdmin) -> No
     reader, writer = await connect(router.address)
     writer.write(describe[:-2] + b'{"TableName":"abc"}')  # which has to ask auto-admin, who knows no such call
     idle_reader, idle_writer = await connect(router.address)
-    await until(lambda: router.connections == 2 and bool(router._gateway._tasks))
+    await eventually_async(lambda: router.connections == 2 and bool(router._gateway._tasks))
     await router.stop()
     answer = await reader.read()
     assert b"Table: abc not found" in answer
@@ -193,7 +186,7 @@ async def test_a_connection_above_the_limit_is_closed(auto_admin, setting) -> No
     router = router_of(auto_admin, **{setting: 1})
     await router.start(shared=False)
     _, first = await connect(router.address)
-    await until(lambda: router.connections == 1)
+    await eventually_async(lambda: router.connections == 1)
     reader, second = await connect(router.address)
     assert (await asyncio.wait_for(reader.read(), 5), router.connections) == (b"", 1)
     first.close()

@@ -18,9 +18,10 @@ import pytest
 
 from tests.support.doc_commands import blocks, commands, lines, page
 from tests.support.endpoint import new_table, random_name
-from tests.support.launching import eventually, running, trizone_command
+from tests.support.launching import running, trizone_command
 from tests.support.samples.backfills import CENTS, files, in_cents, key, numbers_in, priced_table, put, surroundings
 from tests.support.throttled import error_of, units
+from tests.support.waiting import eventually
 from trizone import Cluster
 from trizone.__main__ import main
 from trizone.data_tools.backfill.passes import BackfillStop

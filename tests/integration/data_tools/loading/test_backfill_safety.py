@@ -12,9 +12,10 @@ from pathlib import Path
 import pytest
 
 from tests.support.endpoint import new_table
-from tests.support.launching import eventually, trizone_command
+from tests.support.launching import trizone_command
 from tests.support.samples.backfills import files, in_cents, key, numbers_in, priced_table, put, surroundings
 from tests.support.throttled import error_of
+from tests.support.waiting import eventually
 from trizone import Cluster
 from trizone.__main__ import main
 from trizone.data_tools.backfill import described_table, run, undo_file
@@ -291,7 +292,7 @@ def test_a_full_disk_and_kills_lose_no_old_value(cluster, client, undo):
     for least in (120, 220):
         with subprocess.Popen([*command, "--write-units", "50"]) as process:
             try:
-                eventually(lambda: changed() > least, 60)  # noqa: B023
+                eventually(lambda: changed() > least, timeout=60)  # noqa: B023
             finally:
                 process.kill()
     assert subprocess.run(command, check=False).returncode == 0
@@ -299,7 +300,7 @@ def test_a_full_disk_and_kills_lose_no_old_value(cluster, client, undo):
     slowly = trizone_command(*words(cluster, "undo-backfill", table, "undo.jsonl", "--write-units", "50"))
     with subprocess.Popen(slowly) as process:
         try:
-            eventually(lambda: changed() < 350, 60)
+            eventually(lambda: changed() < 350, timeout=60)
         finally:
             process.kill()
     assert (undo(table), items(client, table)) == (0, prices(400))

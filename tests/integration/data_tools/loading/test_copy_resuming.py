@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 
 from tests.integration.data_tools.loading.copy_sides import INDEXED, Refusal, on_calls, orders
-from tests.support.launching import eventually
+from tests.support.waiting import eventually
 from trizone.toolkit.local.checkpoint_file import CheckpointFile
 
 pytestmark = pytest.mark.extended

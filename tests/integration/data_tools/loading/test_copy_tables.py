@@ -11,7 +11,8 @@ from pathlib import Path
 import pytest
 
 from tests.integration.data_tools.loading.copy_sides import INDEXED, Refusal, index, keys, on_calls, orders, strings
-from tests.support.launching import eventually, running
+from tests.support.launching import running
+from tests.support.waiting import eventually
 from trizone.toolkit.client.router_client import RouterClient
 from trizone.toolkit.client.target import parse_endpoint
 

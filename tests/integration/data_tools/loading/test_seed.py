@@ -11,7 +11,8 @@ import sys
 import boto3
 import pytest
 
-from tests.support.launching import eventually, finished, running
+from tests.support.launching import finished, running
+from tests.support.waiting import eventually
 from trizone import Cluster
 from trizone.__main__ import parser
 from trizone.data_tools.loading.seeding import load_seed, seed_cluster

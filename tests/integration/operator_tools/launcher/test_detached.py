@@ -14,7 +14,8 @@ import boto3
 import pytest
 
 from tests.integration.operator_tools.launcher.calls import connect, create_table
-from tests.support.launching import READY, eventually, finished, is_alive, isolated, running, trizone_command
+from tests.support.launching import READY, finished, is_alive, isolated, running, trizone_command
+from tests.support.waiting import eventually
 from trizone.__main__ import main
 from trizone.cluster.clients.commands import ManageNodes, SplitPartition, ThrottleTable
 from trizone.errors import ClientError
@@ -215,7 +216,7 @@ def test_a_cluster_started_with_closed_streams_keeps_its_lock(tmp_path):
         assert directory.in_use()
     finally:
         os.kill(launcher, signal.SIGTERM)
-    eventually(lambda: not directory.in_use(), 60)
+    eventually(lambda: not directory.in_use(), timeout=60)
 
 
 def test_with_mutual_tls_a_router_runs_only_the_commands_of_its_role(cluster, monkeypatch):

@@ -7,7 +7,7 @@ from pathlib import Path
 from unittest.mock import patch
 
 from tests.integration.operator_tools.launcher.calls import create_table, found, put
-from tests.support.launching import eventually
+from tests.support.waiting import eventually
 from trizone import Cluster
 
 KEYS = [f"key-{number}" for number in range(12)]

@@ -6,7 +6,8 @@ import socket
 
 import pytest
 
-from tests.support.launching import eventually, running
+from tests.support.launching import running
+from tests.support.waiting import eventually
 from trizone.__main__ import main
 from trizone.operator_tools.launcher.regions import region_ports
 from trizone.toolkit.local import discovery

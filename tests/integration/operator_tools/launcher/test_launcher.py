@@ -12,7 +12,8 @@ from typing import Any
 import pytest
 
 from tests.integration.operator_tools.launcher.calls import connect, create_table, found, put
-from tests.support.launching import Up, called, eventually, finished, is_alive, pids_of, running, status_of
+from tests.support.launching import Up, called, finished, is_alive, pids_of, running, status_of
+from tests.support.waiting import eventually
 
 pytestmark = pytest.mark.extended
 

@@ -13,7 +13,8 @@ import boto3
 import pytest
 
 from tests.support import like_macos
-from tests.support.launching import eventually, finished, is_alive, pids_of, running
+from tests.support.launching import finished, is_alive, pids_of, running
+from tests.support.waiting import eventually
 
 pytestmark = pytest.mark.extended
 

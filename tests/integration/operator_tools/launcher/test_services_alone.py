@@ -11,7 +11,8 @@ from pathlib import Path
 import pytest
 
 from tests.support.certificates import Authority
-from tests.support.launching import eventually, trizone_command
+from tests.support.launching import trizone_command
+from tests.support.waiting import eventually
 from trizone.cluster.security.access import ROLES
 from trizone.operator_tools.launcher.readiness import http_get
 from trizone.toolkit.local.ports import choose

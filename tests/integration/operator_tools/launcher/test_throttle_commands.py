@@ -8,8 +8,9 @@ from botocore.config import Config
 from examples import hot_partition
 from tests.integration.faults.programs import KEYS, NO_RETRIES, STREAM
 from tests.support.endpoint import Http, connect
-from tests.support.launching import eventually, running
+from tests.support.launching import running
 from tests.support.throttled import create, error_of, item, maximum, units
+from tests.support.waiting import eventually
 from trizone import Cluster
 from trizone.__main__ import main
 from trizone.autoadmin.metrics import AutoAdminMetrics

@@ -18,8 +18,9 @@ import pytest
 
 from tests.integration.operator_tools.launcher.calls import create_table, found, put
 from tests.support.certificates import Authority
-from tests.support.launching import READY, Up, called, eventually, running, status_of, trizone_command
+from tests.support.launching import READY, Up, called, running, status_of, trizone_command
 from tests.support.throttled import create, item, units
+from tests.support.waiting import eventually
 from trizone.__main__ import main
 from trizone.cluster.net.grpc_security import Security
 from trizone.cluster.net.grpc_transport import GrpcTransport

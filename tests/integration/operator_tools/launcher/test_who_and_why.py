@@ -10,7 +10,8 @@ from contextlib import closing
 import pytest
 
 from tests.integration.console.samples import key, new_table
-from tests.support.launching import called, eventually, pids_of, running, version_at
+from tests.support.launching import called, pids_of, running, version_at
+from tests.support.waiting import eventually
 from trizone.dynamo.errors import ApiError
 from trizone.toolkit.client import connect, kept_records
 from trizone.toolkit.client.router_client import RouterClient

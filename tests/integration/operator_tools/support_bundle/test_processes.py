@@ -11,7 +11,8 @@ import pytest
 from botocore.exceptions import ClientError
 
 from tests.integration.operator_tools.support_bundle.bundles import collected
-from tests.support.launching import Up, called, eventually, finished, is_alive, pids_of, running, version_at
+from tests.support.launching import Up, called, finished, is_alive, pids_of, running, version_at
+from tests.support.waiting import eventually
 from trizone.cluster.features import SUPPORTED_LEVEL
 from trizone.cluster.process_report import VERSION
 

@@ -11,6 +11,7 @@ import boto3
 import pytest
 
 from tests.integration.operator_tools.launcher.tables import create_table
+from tests.support.waiting import eventually_async
 from trizone import Cluster
 from trizone.testing.embedded.services import Services
 
@@ -41,9 +42,7 @@ async def test_one_of_three_auto_admins_may_be_stopped(tmp_path: Path) -> None:
         first = services.auto_admin
         assert [member.serving for member in services.auto_admins].count(True) == 1
         await first.stop()
-        async with asyncio.timeout(30):
-            while services.auto_admin is first or services.auto_admin.live_nodes < 3:  # noqa: ASYNC110
-                await asyncio.sleep(0.01)  # elections tell nobody of their end
+        await eventually_async(lambda: services.auto_admin is not first and services.auto_admin.live_nodes >= 3)
         await asyncio.to_thread(_make_and_use_a_table, f"http://{services.router.address}")
 
 

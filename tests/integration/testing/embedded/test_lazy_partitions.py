@@ -8,7 +8,7 @@ from threading import Event
 
 import pytest
 
-from tests.support.launching import eventually
+from tests.support.waiting import eventually
 from trizone import Cluster
 from trizone.autoadmin.catalog import lazy_partitions
 from trizone.cluster.clients.survey import PATH, Survey

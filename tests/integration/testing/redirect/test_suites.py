@@ -6,8 +6,9 @@ import re
 import pytest
 
 from tests.support.endpoint import new_table
-from tests.support.launching import eventually, is_alive
+from tests.support.launching import is_alive
 from tests.support.suites.running import PYTEST, run_suite
+from tests.support.waiting import eventually
 
 KILLS_ITSELF = """
 import os, trizone.suite

@@ -6,7 +6,7 @@ import pytest
 from botocore.config import Config
 
 from tests.support.endpoint import key, n, new_table, refused
-from tests.support.launching import eventually
+from tests.support.waiting import eventually
 from trizone import Cluster
 from trizone.storagenode.upkeep import ttl
 from trizone.testing.embedded import advancing

@@ -6,7 +6,8 @@ import sys
 
 import pytest
 
-from tests.support.launching import Up, eventually, finished, is_alive, trizone_command
+from tests.support.launching import Up, finished, is_alive, trizone_command
+from tests.support.waiting import eventually
 
 REPORT = """
 import boto3, json, os, sys

@@ -11,7 +11,8 @@ import pytest
 from botocore.config import Config
 
 from tests.support.endpoint import Http, connect, key, new_table
-from tests.support.launching import called, eventually, finished, running
+from tests.support.launching import called, finished, running
+from tests.support.waiting import eventually
 from trizone.__main__ import main, parser
 from trizone.api.http.messages import HttpRequest
 from trizone.cluster.monitoring.log_lines import AUDIT_LOGGER

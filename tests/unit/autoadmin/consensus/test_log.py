@@ -9,6 +9,7 @@ from pathlib import Path
 import pytest
 
 from tests.support.samples.autoadmin import CLUSTER
+from tests.support.waiting import eventually_async
 from trizone.autoadmin.catalog.changes import Catalog, CatalogChange, Counters, first_change, with_node
 from trizone.autoadmin.consensus.records import MemberRecord, StateWrite, StoredState
 from trizone.autoadmin.consensus.replicated_log import KEPT_ENTRIES, SAVE_ENTRIES, ReplicatedLog
@@ -106,8 +107,7 @@ async def test_a_waiter_is_notified_once_its_flush_is_durable(running: Running) 
 async def test_a_write_during_a_flush_goes_with_the_next(running: Running) -> None:
     running.log.append(entries(1, 1))
     first = asyncio.ensure_future(running.log.flushed())
-    while not running.log.writing:  # noqa: ASYNC110 (nothing tells of it)
-        await asyncio.sleep(0)
+    await eventually_async(lambda: running.log.writing, step=0)
     running.log.append(entries(2, 3))
     running.log.append(entries(3, 4, epoch=2))  # replaces one that is on its way
     assert await running.log.flushed()

@@ -10,6 +10,7 @@ import pytest
 
 from tests.support.fakes.autoadmin_world import ManualClock
 from tests.support.samples.autoadmin import CLUSTER
+from tests.support.waiting import eventually_async
 from trizone.autoadmin.consensus import peers as module
 from trizone.autoadmin.consensus.peers import METHOD, Peer, PeerHost
 from trizone.autoadmin.consensus.wire import put_answer
@@ -128,8 +129,7 @@ async def test_an_unanswered_batch_is_sent_again(world: World) -> None:
     world.readable = [BATCH.entries, BATCH.entries]
     world.answers = False
     running = await _runs(world)
-    while not world.fake.broken:  # noqa: ASYNC110 (the fake counts)
-        await asyncio.sleep(0)
+    await eventually_async(lambda: world.fake.broken, step=0)
     world.answers, unanswered = True, world.frames[-1]
     assert await world.taken.get() == AppendReply(OTHER, OWN, 3, accepted=True, match=5)
     assert (world.frames.count(unanswered), world.readable) == (2, [])
@@ -142,8 +142,7 @@ async def test_another_replica_at_the_address_gets_nothing_of_what_was_meant_for
     await world.serve()
     world.replica = 9  # its disk was lost
     running = asyncio.create_task(world.peer.run())
-    while world.peer.replica != 9:  # noqa: ASYNC110 (nothing tells of it)
-        await asyncio.sleep(0)
+    await eventually_async(lambda: world.peer.replica == 9, step=0)
     assert world.taken.empty()
     assert world.fake.broken == 1
     running.cancel()

@@ -12,6 +12,7 @@ from msgspec.structs import replace
 
 from tests.support.simulated.machine import SimulatedClock
 from tests.support.simulated.virtual_loop import run_virtual
+from tests.support.waiting import until
 from trizone.cluster.consumer import lease, term
 from trizone.cluster.consumer.consumer import StreamConsumer
 from trizone.cluster.consumer.ports import InjectedFaults, Listing, ShardRecords
@@ -95,13 +96,6 @@ class World:
 
     async def injected(self):
         return self.faults
-
-
-async def until(condition, seconds):
-    end = CLOCK.boottime() + seconds
-    while not condition() and CLOCK.boottime() < end:  # noqa: ASYNC110 (virtual time)
-        await asyncio.sleep(0.01)
-    return bool(condition())
 
 
 def virtual(test):

@@ -9,6 +9,7 @@ from functools import partial
 
 import pytest
 
+from tests.support.waiting import eventually_async
 from trizone.cluster.faults import slow_disk
 from trizone.cluster.faults.model import Fault
 from trizone.cluster.faults.slow_disk import SyncDelay
@@ -30,9 +31,7 @@ class CountingClock(SystemClock):
         return super().boottime()
 
     async def is_read(self, times):
-        async with asyncio.timeout(DEADLINE_S):
-            while self.reads < times:  # noqa: ASYNC110
-                await asyncio.sleep(0.001)
+        await eventually_async(lambda: self.reads >= times, timeout=DEADLINE_S, step=0.001)
 
 
 @pytest.fixture

@@ -5,12 +5,15 @@ from __future__ import annotations
 import asyncio
 import signal
 import sys
+from contextlib import suppress
 
 import pytest
 
-from trizone.cluster.net.grpc_transport import GrpcTransport
+from tests.support.waiting import allowing, eventually_async
+from trizone.cluster.net.grpc_transport import _CHANNEL_OPTIONS, CONNECT_SECONDS, KEEPALIVE_MS, GrpcTransport
 from trizone.cluster.net.transport import TransportError
 
+RECONNECT_PAUSE_S = dict(_CHANNEL_OPTIONS)["grpc.max_reconnect_backoff_ms"] / 1000
 ECHO_SERVER = """
 import asyncio
 from trizone.cluster.net.grpc_transport import GrpcTransport
@@ -45,20 +48,20 @@ async def test_a_killed_peer_ends_its_streams_and_can_be_reached_again_at_once()
     assert await stream.receive() == b"x"
 
     process.send_signal(signal.SIGKILL)
-    async with asyncio.timeout(1):
+    async with asyncio.timeout(KEEPALIVE_MS / 1000):  # the closed socket ends the stream, and not a missing ping
         assert await stream.receive() is None
+    async with asyncio.timeout(allowing(CONNECT_SECONDS)):
         with pytest.raises(TransportError):
             await transport.open_stream(address, "Text/Echo")
     await process.wait()
 
     process, address = await _start(int(address.rpartition(":")[2]))
-    async with asyncio.timeout(2):
-        while True:
-            try:
-                stream = await transport.open_stream(address, "Text/Echo")
-                break
-            except TransportError:
-                await asyncio.sleep(0.02)  # the pause before the next attempt is at most 200 ms
+
+    async def reopen():
+        with suppress(TransportError):
+            return await transport.open_stream(address, "Text/Echo")
+
+    stream = await eventually_async(reopen, timeout=allowing(RECONNECT_PAUSE_S + CONNECT_SECONDS))
     await stream.send(b"y")
     assert await stream.receive() == b"y"
     process.kill()

@@ -11,7 +11,7 @@ import uvloop
 
 from tests.support.certificates import Authority
 from trizone.cluster.net.listener import Listener, bind
-from trizone.cluster.security.https import HttpsContext
+from trizone.cluster.security.https import HANDSHAKE_SECONDS, HttpsContext
 
 
 class Greeter(asyncio.Protocol):
@@ -77,7 +77,7 @@ def test_closing_ends_unfinished_handshakes(https):
 
     async def connect():
         listener = Listener(await bind("127.0.0.1:0"), lambda: protocol(listener), https)
-        async with asyncio.timeout(9):  # below the handshake timeout
+        async with asyncio.timeout(HANDSHAKE_SECONDS - 1):  # that timeout would end it too
             return await received(listener.port)
 
     assert uvloop.run(connect()) == b""

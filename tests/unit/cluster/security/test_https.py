@@ -15,6 +15,7 @@ from cryptography.hazmat.primitives.asymmetric import rsa
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
 
 from tests.support.certificates import Authority, replace
+from tests.support.waiting import eventually_async
 from trizone.api.http.messages import HttpRequest, HttpResponse, Respond
 from trizone.api.http.server import HttpServer
 from trizone.cluster.net.listener import Listener, bind
@@ -185,10 +186,8 @@ async def test_a_large_reply_counts_as_unsent_until_the_client_reads_it(front: _
     writer.write(b"POST / HTTP/1.1\r\nConnection: %b\r\nContent-Length: %d\r\n\r\n%b" % (then, len(body), body))
     replies = front.http.replies
     async with asyncio.timeout(20):
-        while not replies.size:  # noqa: ASYNC110
-            await asyncio.sleep(0.01)
+        await eventually_async(lambda: replies.size)
         writer.transport.resume_reading()
         assert await _answer(reader) == (200, body)
         writer.close()
-        while replies.size:  # noqa: ASYNC110
-            await asyncio.sleep(0.01)
+        await eventually_async(lambda: not replies.size)

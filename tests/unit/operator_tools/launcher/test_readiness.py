@@ -7,6 +7,7 @@ from collections.abc import AsyncIterator
 
 import pytest
 
+from tests.support.waiting import eventually_async
 from trizone.operator_tools.launcher.readiness import http_get, is_ready, wait_until_ready
 from trizone.toolkit.local.data_directory import ProcessRecord
 
@@ -82,8 +83,7 @@ async def test_the_processes_that_are_not_ready_are_listed(pages: Pages) -> None
     pages.pages["/readyz"] = b""
     task = asyncio.create_task(wait_until_ready(both, waiting))
     async with asyncio.timeout(10):
-        while [one.role for one in waiting] != ["router"]:  # noqa: ASYNC110 (a list that others fill)
-            await asyncio.sleep(0)
+        await eventually_async(lambda: [one.role for one in waiting] == ["router"])
         pages.pages["/"] = b"healthy"
         await task
     assert waiting == []

@@ -7,11 +7,11 @@ import os
 import signal
 import subprocess
 import sys
-from collections.abc import Callable
 from pathlib import Path
 
 import pytest
 
+from tests.support.waiting import eventually_async
 from trizone.operator_tools.launcher import supervisor
 from trizone.operator_tools.launcher.supervisor import STEADY_S, Child, Command, RestartDelay, how_it_ended, last_line
 
@@ -71,15 +71,9 @@ class Watched:
             self.pids.append(self.child.pid)
         self._news.set()
 
-    async def until(self, condition: Callable[[], bool]) -> None:
-        """Return when `condition` holds; looked at again at each change and as output may come."""
-        async with asyncio.timeout(20):
-            while not condition():  # noqa: ASYNC110 (a log file has no event to wait for)
-                await asyncio.sleep(0.01)
-
     async def up(self, lives: int = 1) -> None:
         """Return when the program has said `up` in its `lives`-th life."""
-        await self.until(lambda: self.log.exists() and self.log.read_text().count("up") >= lives)
+        await eventually_async(lambda: self.log.exists() and self.log.read_text().count("up") >= lives)
 
 
 async def test_a_killed_child_comes_back(tmp_path: Path) -> None:
@@ -129,7 +123,7 @@ async def test_a_spare_child_that_cannot_use_its_data_is_left_out_until_it_can(
         "    print('The log is lost.')\n    sys.exit(2)\nprint('up', flush=True)\ntime.sleep(60)"
     )
     watched = Watched(tmp_path, program, spare=True)
-    await watched.until(lambda: len(watched.pids) >= 3)
+    await eventually_async(lambda: len(watched.pids) >= 3)
     assert watched.child.unfit == "The log is lost."
     assert watched.said == ["child: The log is lost. The others run without it; it is tried again every 0.01 s."]
     mended.touch()
@@ -143,7 +137,7 @@ async def test_a_spare_child_that_cannot_use_its_data_is_left_out_until_it_can(
 async def test_a_crash_loop_says_where_to_look(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(supervisor, "PAUSE_MAX_S", 0.0)
     watched = Watched(tmp_path, "print('out of coffee'); raise SystemExit(1)")
-    await watched.until(lambda: any(str(watched.log) in line for line in watched.said))
+    await eventually_async(lambda: any(str(watched.log) in line for line in watched.said))
     await watched.child.stop(10)
     await watched.task
     assert any("out of coffee" in line for line in watched.said)
@@ -152,7 +146,7 @@ async def test_a_crash_loop_says_where_to_look(tmp_path: Path, monkeypatch: pyte
 async def test_a_child_that_cannot_be_started_yet_is_tried_again(tmp_path: Path) -> None:
     log_folder = tmp_path / "not-there-yet"
     watched = Watched(log_folder, SLEEPER)
-    await watched.until(lambda: bool(watched.said))
+    await eventually_async(lambda: bool(watched.said))
     log_folder.mkdir()
     await watched.up()
     await watched.child.stop(10)

@@ -10,6 +10,7 @@ import pytest
 
 from tests.support.fakes.router import CLUSTER, table
 from tests.support.simulated.virtual_loop import run_virtual
+from tests.support.waiting import eventually_async
 from trizone.api.table_names import table_name
 from trizone.cluster.catalog.conflict import Conflict
 from trizone.cluster.catalog.convert import table_to_wire, update_to_wire
@@ -335,8 +336,7 @@ async def test_a_change_goes_to_the_member_that_leads_and_waits_for_one(
     follower.answer = admin_pb2.TableReply(not_leader=True, leader="b:1")
     candidate.answer = admin_pb2.TableReply(not_leader=True)
     changing = asyncio.create_task(world.catalog.changes.create_table(table("one", id_=100)))
-    while len(candidate.asked) < 3:  # noqa: ASYNC110 (the fake counts, it tells of nothing)
-        await asyncio.sleep(0)
+    await eventually_async(lambda: len(candidate.asked) >= 3, step=0)
     assert not changing.done()
     candidate.answer = admin_pb2.TableReply(table=table_to_wire(table("one", id_=100), 5), epoch=1, version=5)
     assert (await changing).id == 100

@@ -8,6 +8,7 @@ from math import inf
 import pytest
 
 from tests.support.simulated.virtual_loop import run_virtual
+from tests.support.waiting import until
 from trizone.cluster.runtime.pace import CLIENTS_LINGER_S
 from trizone.cluster.runtime.tasks import Tasks
 from trizone.storagenode.connections.backlog import LONG_READS_AT_ONCE, Backlog, QueuedRequest
@@ -36,8 +37,7 @@ class Node:
         self.backlog.add(key, waiting, is_long=is_long)
 
     async def drain(self):
-        while self.backlog.queues:  # noqa: ASYNC110
-            await asyncio.sleep(0.01)
+        assert await until(lambda: not self.backlog.queues)
         assert (self.load.waiting, self.load.waiting_bytes) == (0, 0)
 
 
