@@ -426,7 +426,6 @@ async def test_snapshots_that_do_not_fit_hold_up_others_only_on_a_short_disk(mad
         assert [await asyncio.sleep(seconds) or count() for seconds in (4, 15)] == attempts
         assert await until(lambda: len(own_attempts()) >= 12)
     assert len(set(own_attempts()[:12])) == 12, "each partition gets its turn"
-    )
     await made.settle(30)
 
 
