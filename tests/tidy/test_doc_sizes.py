@@ -40,7 +40,7 @@ def test_each_page_of_the_manual_stays_within_its_words():
 @pytest.mark.parametrize(
     "text",
     [
-        "# One\n\n- two [three](a.md)\n",
+        "# One\n\n- two [three](#target)\n",
         "One `a b` two\n\n```sh\nc d\n```\n\nthree\n",
         "| made |\n| --- |\n| a b |\n\n| one |\n| --- |\n| two three |\n",
     ],
