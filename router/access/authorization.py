@@ -25,9 +25,10 @@ from trizone.api.arns import Arns
 from trizone.api.table_names import table_name
 from trizone.api.tables.attachments import attachments_of, stream_label, stream_owner
 from trizone.cluster.catalog.topology import Topology
-from trizone.cluster.security.credentials import Account, in_force, principal_context
+from trizone.cluster.security.credentials import Account, principal_context
 from trizone.dynamo.access.condition_keys import RESOURCE_TAG, tag_context
 from trizone.dynamo.access.policy import Statement, Verdict, condition_keys, policy_of, verdict
+from trizone.dynamo.access.readings import in_force
 from trizone.dynamo.errors import ApiError, resource_not_found
 from trizone.dynamo.strict import StrictRule
 from trizone.dynamo.table import Table

@@ -1,4 +1,4 @@
-"""Finds the parts of a valid policy that no request can match.
+"""Finds the parts of a valid policy that no request can match, or whose meaning depends on `strict`.
 
 They get a warning and not an error, because a policy written for AWS may rightly name what Trizone lacks.
 
@@ -23,6 +23,7 @@ from trizone.dynamo.access.condition_keys import (
     unknown_keys,
 )
 from trizone.dynamo.access.policy import Patterns, Statement
+from trizone.dynamo.access.readings import ambiguities
 from trizone.dynamo.access.wildcards import glob
 from trizone.dynamo.spelling import closest, suggestion
 from trizone.router.access.permissions import FINE_GRAINED_KEYS, SEARCH_ACTION
@@ -47,7 +48,7 @@ def policy_warnings(
     """Return up to `WARNINGS_MAX` sentences, which quote the document. An unreadable one gets no warnings."""
     statements = readable_statements(document, of_resource or bool(owner))
     # Accounts come first, so that other findings cannot crowd out those about a changed account id.
-    checks = (lambda statement: _scope(statement, account_id, regions, owner), _action_names, _key_names)
+    checks = (lambda statement: _scope(statement, account_id, regions, owner), ambiguities, _action_names, _key_names)
     found = (
         f"statement {number}: {text}"
         for check in checks

@@ -26,6 +26,7 @@ from trizone.cluster.clients.survey import (
 from trizone.cluster.net.transport import Transport
 from trizone.cluster.settings import RouterSettings
 from trizone.dynamo.access.condition_keys import unevaluable_denies
+from trizone.dynamo.access.readings import ambiguous_policies
 from trizone.dynamo.access.user import User
 from trizone.router.admin.policy_lint import unmatched_denies
 from trizone.router.admin.policy_watch import stored_policies
@@ -48,6 +49,7 @@ def status_routes(
         )
         # Add the warnings about Deny statements that cannot be evaluated, or that can never match.
         survey.unevaluable_denies.extend(unevaluable_denies(file_users, ()))
+        survey.ambiguous_policies.extend(ambiguous_policies(file_users, ()))
         regions = {settings.region, *settings.regions}
         policies = list(stored_policies(catalog.topology, file_users))
         for start in range(0, len(policies), POLICIES_PER_TURN):

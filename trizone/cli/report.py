@@ -32,6 +32,7 @@ _OPTIONAL_JSON_FIELDS = (
     "clocks",
     "unevaluable_denies",
     "unmatched_denies",
+    "ambiguous_policies",
     "archive",
     "encryption",
     "sealed_partitions",
@@ -79,6 +80,9 @@ def show(status: Status, *, as_json: bool, details: bool = False) -> None:
     if denies := (*status.unevaluable_denies, *status.unmatched_denies):
         print("\npolicies that are not enforced as they are written:")
         print("\n".join(f"  {printable(line)}" for line in denies))
+    if status.ambiguous_policies:
+        print("\npolicies whose meaning depends on the setting strict:")
+        print("\n".join(f"  {printable(line)}" for line in status.ambiguous_policies))
 
 
 def _show_problems(status: Status) -> None:

@@ -15,6 +15,7 @@ from trizone.cluster.catalog.convert import user_from_wire
 from trizone.cluster.net.transport import Transport, TransportError
 from trizone.cluster.wire import admin_pb2, common_pb2, node_pb2, regions_pb2
 from trizone.dynamo.access.condition_keys import may_have_conditions, unevaluable_denies
+from trizone.dynamo.access.readings import ambiguous_policies, may_be_ambiguous
 
 PATH = "/trizone/status"
 """Where a router serves a survey as JSON."""
@@ -40,6 +41,8 @@ class Survey(msgspec.Struct, frozen=True):
     """A sentence for each policy of a user that has a Deny which Trizone cannot evaluate."""
     unmatched_denies: list[str] = []
     """A sentence for each policy with a Deny whose action, resource or principal never matches."""
+    ambiguous_policies: list[str] = []
+    """A line for each policy of a user whose meaning depends on a strict rule."""
 
 
 class ReplicatorSurvey(msgspec.Struct, frozen=True):
@@ -88,11 +91,13 @@ async def take_survey(
     reports = list(from_nodes.values())
     if len(reports) < sum(not node.removed for node in catalog.nodes):
         reports += _of_relayed_nodes(reports, replies.values())
-    users = (user_from_wire(each).user for each in catalog.users if may_have_conditions(each.definition.decode()))
+    users = [user_from_wire(each).user for each in catalog.users if _may_need_warning(each.definition.decode())]
     denies, unmatched = unevaluable_denies(users, ()), find_unmatched(catalog)
     catalog.ClearField("users")
     members = {address: _member_only(replies[address]) if address in replies else None for address in auto_admins}
-    return Survey(region, catalog.SerializeToString(), reports, members, denies, unmatched)
+    return Survey(
+        region, catalog.SerializeToString(), reports, members, denies, unmatched, ambiguous_policies(users, ())
+    )
 
 
 async def node_reports(transport: Transport, cluster_id: str, addresses: Collection[str]) -> list[node_pb2.Report]:
@@ -122,6 +127,10 @@ def _of_relayed_nodes(answers: Iterable[bytes], members: Iterable[admin_pb2.Stat
     missing = relayed - {report.node.node for report in reports}
     known = {report.node.node: report for member in members for report in member.nodes} if missing else {}
     return [known[node].SerializeToString() for node in sorted(missing & known.keys())]
+
+
+def _may_need_warning(user_json: str) -> bool:
+    return may_have_conditions(user_json) or may_be_ambiguous(user_json)
 
 
 def _newest(catalogs: Iterable[common_pb2.CatalogUpdate]) -> common_pb2.CatalogUpdate:

@@ -17,7 +17,8 @@ from trizone.cluster.catalog.topology import CatalogUser
 from trizone.cluster.security.secrets import TOKEN_PREFIX, Keyring, SecretError, Session, open_session
 from trizone.cluster.security.sigv4 import expired_token, unrecognized
 from trizone.cluster.settings import DEFAULT_ACCOUNT_ID
-from trizone.dynamo.access.policy import Policy, Statement, condition_keys, policy_of
+from trizone.dynamo.access.policy import Statement, condition_keys, policy_of
+from trizone.dynamo.access.readings import in_force
 from trizone.dynamo.access.user import User
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.strict import StrictRule
@@ -56,13 +57,6 @@ def principal_context(name: str, account_id: str) -> dict[str, tuple[str, ...]]:
         "aws:viaawsservice": ("false",),
         "aws:resourceaccount": (account_id,),
     }
-
-
-def in_force(policy: Policy, strict_rules: frozenset[StrictRule]) -> Policy:
-    """Return a policy as this cluster reads it. A strict rule makes Trizone follow AWS where it is more lenient."""
-    if StrictRule.VARIABLE_WITHOUT_VERSION in strict_rules:
-        return tuple(statement.as_in_iam() for statement in policy)
-    return policy
 
 
 @dataclass(slots=True, eq=False)

@@ -36,6 +36,7 @@ from trizone.cluster.settings import (
 from trizone.cluster.wire import regions_pb2
 from trizone.cluster.wire.common_pb2 import CatalogUpdate
 from trizone.dynamo.access.condition_keys import may_have_denies, named_policies, unevaluable_denies
+from trizone.dynamo.access.readings import ambiguous_policies
 from trizone.dynamo.access.user import User
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.table import decode_table
@@ -166,6 +167,7 @@ class ClusterClient:
                 "they are down, or they refuse the join token or the certificate."
             )
         survey.unevaluable_denies.extend(unevaluable_denies(file_users, ()))
+        survey.ambiguous_policies.extend(ambiguous_policies(file_users, ()))
         return survey
 
     def status(self, path: str = PATH) -> Status:

@@ -21,6 +21,7 @@ from trizone.cluster.encryption.key_states import INACCESSIBLE
 from trizone.cluster.replica_problems import REMEDIES, ReplicaProblem
 from trizone.cluster.wire import admin_pb2, common_pb2, node_pb2
 from trizone.dynamo.access.condition_keys import unevaluable_denies
+from trizone.dynamo.access.readings import ambiguous_policies
 from trizone.dynamo.keys import AFTER_ALL_KEYS
 from trizone.dynamo.table import decode_table
 from trizone.toolkit.client.clock_status import ClockProblem, clock_problems
@@ -171,6 +172,8 @@ class Status:
     """A sentence for each stored policy with a Deny that Trizone cannot evaluate."""
     unmatched_denies: tuple[str, ...] = ()
     """A sentence for each stored policy with a Deny whose action, resource or principal never matches."""
+    ambiguous_policies: tuple[str, ...] = ()
+    """A line for each stored policy whose meaning depends on a strict rule."""
     events: tuple[tuple[float, str], ...] = ()
     """The Unix time and the text of the latest failures and elections."""
     clocks: tuple[ClockProblem, ...] = ()
@@ -196,7 +199,7 @@ def status_of(endpoint: str, survey: Survey, launched: Sequence[ProcessRecord] =
     replicas = {replica.replica: replica for report in reports.values() for replica in report.replicas}
     plain = tuple(sorted(report.node.name for report in reports.values() if not report.encrypted))
     absent = tuple(each.name for each in silent if each.role == "storagenode")
-    denies = unevaluable_denies((), (decode_table(record.definition) for record in catalog.tables))
+    definitions = [decode_table(record.definition) for record in catalog.tables]
     return Status(
         endpoint=endpoint,
         processes=processes,
@@ -213,7 +216,8 @@ def status_of(endpoint: str, survey: Survey, launched: Sequence[ProcessRecord] =
         own_addresses=tuple(each.address for each in _routers(members.values())),
         jobs=JOBS.all(merge_records({}, map(record_from_wire, catalog.records))),
         problems=tuple(_problems(reports.values(), members.values(), silent)),
-        unevaluable_denies=(*survey.unevaluable_denies, *denies),
+        unevaluable_denies=(*survey.unevaluable_denies, *unevaluable_denies((), definitions)),
+        ambiguous_policies=(*survey.ambiguous_policies, *ambiguous_policies((), definitions)),
         unmatched_denies=tuple(sorted(set(survey.unmatched_denies))),
         events=tuple((each.time, each.text) for member in members.values() for each in member.events),
         clocks=clock_problems(reports.values()),

@@ -18,7 +18,11 @@ ROLE = f"arn:aws:iam::{OWN}:role/app"
 def named(members):
     statement = {"Effect": "Deny", "Action": "*", "Resource": "*", **members}
     statement = {key: value for key, value in statement.items() if f"Not{key}" not in members}
-    return "p", json.dumps({"Statement": statement}), "table/t" if "Principal" in members else ""
+    return (
+        "p",
+        json.dumps({"Version": "2012-10-17", "Statement": statement}),
+        "table/t" if "Principal" in members else "",
+    )
 
 
 def warnings(members):

@@ -8,6 +8,7 @@ from tests.support.samples.access import ORDERS, PREFIX, account, allow, deny, m
 from tests.support.signing import ACCESS_KEY, NOW, SECRET
 from tests.support.strict import both_positions
 from trizone.cluster.security.credentials import Credentials, KnownKey
+from trizone.dynamo.access.readings import ambiguous_policies
 from trizone.dynamo.access.user import User
 from trizone.dynamo.strict import StrictRule, rules_in_force
 
@@ -59,3 +60,29 @@ def test_variables_need_the_current_version_only_if_strict(head, strict):
     assert may_get(account_with(head | {"Statement": in_account}, strict), "ada") == (not is_literal)
     of_table = json.dumps(head | {"Statement": OWN_ITEMS | {"Principal": "*"}})
     assert may_get(account_with({"Statement": []}, strict), "ada", resource_policy=of_table) == (not is_literal)
+
+
+@both_positions(StrictRule.VARIABLE_WITHOUT_VERSION)
+@pytest.mark.parametrize("head", [{}, {"Version": "2008-10-17"}])
+def test_a_deny_without_the_current_version_holds_under_either_reading(head, strict):
+    own_items = OWN_ITEMS | {"Effect": "Deny"}
+    keys, expected = ("ada", "${aws:username}", "eve"), [False, not strict, True]
+    who = account_with(head | {"Statement": [allow(), own_items]}, strict)
+    assert [may_get(who, key) for key in keys] == expected
+    of_table = json.dumps(head | {"Statement": own_items | {"Principal": "*"}})
+    who = account_with({"Statement": allow()}, strict)
+    assert [may_get(who, key, resource_policy=of_table) for key in keys] == expected
+    in_account = deny(resource=ORDERS.replace("000000000000", "${aws:PrincipalAccount}"))
+    assert not may_get(account_with(head | {"Statement": [allow(), in_account]}, strict), "eve")
+
+
+def test_only_policies_whose_meaning_depends_on_the_rule_are_named():
+    policies = {
+        "old": json.dumps({"Statement": OWN_ITEMS}),
+        "escaped": json.dumps({"Statement": OWN_ITEMS}).replace("$", "\\u0024"),
+        "current": json.dumps({"Version": "2012-10-17", "Statement": OWN_ITEMS}),
+        "constant": json.dumps({"Id": "${x}", "Statement": allow(StringEquals={"dynamodb:LeadingKeys": "ada"})}),
+        "unreadable": "${",
+    }
+    named = ambiguous_policies([User("ada", 0.0, policies=policies)], ())
+    assert [each.split()[1] for each in named] == ["escaped", "old"]
