@@ -5,6 +5,10 @@ back. Its fingerprint, a hash of the call's text, tells such sites apart. Report
 and name the request's own line in the file that ran, even if that is a wrapper or a build's copy. If it lies in a
 vendored botocore, all requests have passed it, so its entry accepts all those of its kind and operation.
 
+A report also has the version of its rules, and the sites that it has seen. At such a site, a finding that needs newer
+rules is *deferred*: it is reported, but does not fail the check. Releases 0.4.0 and 0.5.0 did not list the sites that
+passed all their trials, so those count as new.
+
 A route is the stack of a request: `places` in the source, and the same as `executed`.
 """
 
@@ -14,13 +18,15 @@ import json
 import os
 from collections import defaultdict
 from collections.abc import Iterable, Iterator
+from dataclasses import replace
 from pathlib import Path
 from typing import Any, NamedTuple
 
 from trizone.cluster.runtime.text_decoding import decode_text, read_limited
 from trizone.testing.check.model import KINDS, CallSite, Kind
+from trizone.testing.check.rule_versions import FIRST_RULES, RULES_VERSION, SECOND_RULES, version_needed
 from trizone.testing.check.sources import SourceFiles, is_vendored
-from trizone.testing.check.targets import CallRoute
+from trizone.testing.check.targets import CallRoute, SiteTarget
 
 _TEXTS = ("file", "function", "operation", "table", "expression", "fingerprint", "test")
 
@@ -39,14 +45,32 @@ class _ListedSite(NamedTuple):
     test: str = ""
 
 
+class _SeenSite(NamedTuple):
+    """A site that a baseline's check has seen, whatever it found there."""
+
+    site: CallSite
+    fingerprint: str
+
+
+class _EarlierReport(NamedTuple):
+    """What a baseline's file says."""
+
+    entries: list[_ListedSite]
+    seen: set[_SeenSite]
+    rules_version: int
+
+
 class Baseline:
     """The entries that have no site yet. The constructor raises ValueError for a file that is no report."""
 
     def __init__(self, path: Path | None, root: Path, sources: SourceFiles) -> None:
-        self._entries = _read_entries(path) if path else []
+        self._entries, self._seen, self._rules_version = (
+            _read(path) if path else _EarlierReport([], set(), RULES_VERSION)
+        )
         # A file may be relative to the current folder, or to that of the baseline.
         folder = path.parent if path else root
-        self._files = {each.file: {each.file, os.path.relpath(folder / each.file, root)} for each in self._entries}
+        files = {each.file for each in self._entries} | {each.site.file for each in self._seen}
+        self._files = {file: {file, os.path.relpath(folder / file, root)} for file in files}
         self._sources = sources
         self._in_libraries = {
             (each.kind, each.operation)
@@ -80,6 +104,42 @@ class Baseline:
             if number not in taken and accepted not in taken.values():
                 taken[number] = accepted
         return list(taken.values())
+
+    def deferred(self, targets: Iterable[SiteTarget], sites: Iterable[CallSite]) -> set[tuple[Kind, CallSite]]:
+        """Return the targets at known sites whose confirmed findings all need newer rules. `sites` are today's."""
+        if self._rules_version >= RULES_VERSION:
+            return set()
+        known = self._known(sites)
+        return {(each.kind, each.site) for each in targets if self._is_deferred(each, known)}
+
+    def _is_deferred(self, target: SiteTarget, known: set[CallSite]) -> bool:
+        confirmed = {each: each.finding for each in target.routes if each.finding and each.finding.verdict.is_confirmed}
+        for route, finding in confirmed.items():
+            # The first rules named the request's own line, even in a wrapper.
+            place = route.places[0] if self._rules_version == FIRST_RULES else target.site
+            if place not in known or version_needed(finding) <= self._rules_version:
+                return False
+        return bool(confirmed)
+
+    def _known(self, sites: Iterable[CallSite]) -> set[CallSite]:
+        """Return the sites that the baseline has seen with the same text. Each of its sites stands for the nearest."""
+        alike = defaultdict[CallSite, list[CallSite]](list)
+        for site in sites:
+            alike[replace(site, line=0)].append(site)
+        pairs = []
+        for seen in self._seen:
+            for file in self._files[seen.site.file]:
+                earlier = self._sources.original(replace(seen.site, file=file))
+                for site in alike[replace(earlier, line=0)]:
+                    if seen.fingerprint in ("", self._sources.fingerprint(site)):
+                        pairs.append((abs(site.line - earlier.line), seen, site))
+        paired: set[_SeenSite] = set()
+        known: set[CallSite] = set()
+        for _, seen, site in sorted(pairs):
+            if seen not in paired and site not in known:
+                paired.add(seen)
+                known.add(site)
+        return known
 
     def _fitting(self, entry: _ListedSite, route: CallRoute) -> Iterator[CallSite]:
         """Yield the route's places that the entry may mean."""
@@ -128,9 +188,10 @@ def _distance(entry: _ListedSite, route: CallRoute, site: CallSite) -> tuple[boo
     return exchange.expression != entry.expression, (trial.test or exchange.origin.test) != entry.test, lines
 
 
-def _read_entries(path: Path) -> list[_ListedSite]:
+def _read(path: Path) -> _EarlierReport:
     try:
-        return _entries_of(json.loads(decode_text(read_limited(path))))
+        report = json.loads(decode_text(read_limited(path)))
+        return _EarlierReport(_entries_of(report), set(_seen_in(report)), _rules_version_of(report))
     except OSError as error:
         raise ValueError(f"The baseline {path} cannot be read: {error.strerror}.") from None
     except (ValueError, RecursionError) as error:
@@ -154,3 +215,28 @@ def _entries_of(report: object) -> list[_ListedSite]:
             line = entry.get("line")
             sites.append(_ListedSite(entry["kind"], line=line if isinstance(line, int) else 0, **texts))
     return sites
+
+
+def _rules_version_of(report: dict[str, Any]) -> int:
+    """Return the version of a report's rules. Of the two releases that named none, only 0.5.0 wrote `complete`."""
+    version = report.get("rules_version", SECOND_RULES if "complete" in report else FIRST_RULES)
+    if type(version) is not int or version < FIRST_RULES:
+        raise ValueError("its rules_version is not a positive whole number")
+    return version
+
+
+def _seen_in(report: dict[str, Any]) -> Iterator[_SeenSite]:
+    """Yield the sites of all of a report's lists. Malformed ones are skipped, since earlier releases ignored them."""
+    for name in ("sites", "findings", "accepted", "not_exercised"):
+        entries = report.get(name)
+        if isinstance(entries, list):
+            yield from (_seen_site(each) for each in entries if isinstance(each, dict))
+
+
+def _seen_site(entry: dict[str, Any]) -> _SeenSite:
+    texts = {member: str(entry.get(member) or "") for member in _TEXTS}
+    line = entry["line"] if isinstance(entry.get("line"), int) else 0
+    site = CallSite(texts["file"], line, texts["function"], operation=texts["operation"])
+    if not site.file:
+        site = replace(site, table=texts["table"], expression=texts["expression"])
+    return _SeenSite(site, texts["fingerprint"])

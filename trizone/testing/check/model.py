@@ -174,6 +174,11 @@ class Exchange:
         """The request's line and its callers, innermost first."""
         return (SourceLine(self.origin.file, self.origin.line, self.origin.function), *self.origin.callers)
 
+    @property
+    def caller_sites(self) -> tuple[CallSite, ...]:
+        """The callers of the request's line as sites, innermost first."""
+        return tuple(CallSite(*each, operation=self.operation) for each in self.origin.callers)
+
 
 class Ending(NamedTuple):
     """How a function of the application has ended."""
@@ -249,6 +254,8 @@ class Trial:
     """For `SECOND_CALL`: a trial that names an earlier read, if the call is to pause just after that instead."""
     refused: tuple[SourceLine, ...] = ()
     """For `FAILED_WRITE`: the stack of the write that fails."""
+    test_fails_anyway: bool = False
+    """Whether the test fails an assertion even without a fault."""
 
     def matches(self, exchange: Exchange) -> bool:
         """Return whether the request comes from the trial's site and callers."""

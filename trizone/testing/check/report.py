@@ -8,11 +8,12 @@ from __future__ import annotations
 
 import textwrap
 from collections import defaultdict
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterator, Sequence
 from typing import Any, Final, NamedTuple
 
 from trizone.testing.check.advice import advice_for
 from trizone.testing.check.model import CallSite, Kind, SiteFinding, Trial
+from trizone.testing.check.rule_versions import RULES_VERSION
 from trizone.testing.check.targets import NEEDLESS_ERROR, SiteTarget, severity
 from trizone.toolkit.terminal.text import counted, printable
 
@@ -30,6 +31,10 @@ class CheckReport(NamedTuple):
 
     targets: Sequence[SiteTarget]
     accepted: Sequence[tuple[Kind, CallSite]]
+    sites: Sequence[CallSite]
+    """Every line that has sent a request or has led to one."""
+    deferred: Collection[tuple[Kind, CallSite]]
+    """The findings that do not fail the check, because the baseline's older rules could not make them."""
     other_sites: Sequence[CallSite]
     """The sites to whose requests, in these tests, none of the behaviours applies."""
     kinds: Sequence[Kind]
@@ -111,6 +116,10 @@ def text_lines(report: CheckReport, source_line: Callable[[CallSite], str], *, i
         f"Trizone checked {counted(sites_checked, 'call site')} in {counted(report.reruns, 'rerun')}: "
         f"{confirmed} confirmed, {len(findings) - confirmed} possible{accepted}."
     )
+    if report.deferred:
+        yield "These findings need newer rules than the baseline's, so they do not change the exit code:"
+        yield from (printable(f"  {site} [{kind}]") for kind, site in sorted(report.deferred))
+        yield "Fix them, or accept them with a new report as the baseline."
 
 
 def _not_exercised_lines(report: CheckReport, *, is_selection: bool) -> Iterator[str]:
@@ -191,18 +200,23 @@ def _wrapped(label: str, text: str) -> list[str]:
 def json_form(report: CheckReport, fingerprint: Callable[[CallSite], str]) -> dict[str, Any]:
     """Return the report file's content. docs/using/check.md describes it."""
 
-    def site_form(kind: Kind | None, site: CallSite) -> dict[str, Any]:
+    def place_form(site: CallSite) -> dict[str, Any]:
         request = {"operation": site.operation, "table": site.table, "expression": site.expression}
-        return {"kind": kind, **_line_form(site), **request, "fingerprint": fingerprint(site) or None}
+        return {**_line_form(site), **request, "fingerprint": fingerprint(site) or None}
+
+    def site_form(kind: Kind | None, site: CallSite) -> dict[str, Any]:
+        return {"kind": kind, **place_form(site)}
 
     findings = [site_form(each.target.kind, each.target.site) | _details(each, report) for each in report.findings]
     not_exercised = [site_form(each.kind, each.site) | {"reason": each.reason} for each in report.not_exercised]
     not_applicable = [site_form(None, each) | {"reason": NOTHING_APPLIES} for each in report.other_sites]
     return {
+        "rules_version": RULES_VERSION,
         "complete": report.is_complete,
         "findings": findings,
         "accepted": [site_form(kind, site) for kind, site in report.accepted],
         "not_exercised": not_exercised + not_applicable,
+        "sites": [place_form(each) for each in report.sites],
     }
 
 
@@ -213,6 +227,7 @@ def _details(reported: ReportedFinding, report: CheckReport) -> dict[str, Any]:
         "expression": exchange.expression,
         "test": trial.test or exchange.origin.test or None,
         "confirmed": verdict.is_confirmed,
+        "deferred": (trial.kind, trial.site) in report.deferred,
         "harm": "needless-error" if verdict.is_needless_error else "data",
         "fault": trial.fault,
         "message": verdict.title,

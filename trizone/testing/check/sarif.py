@@ -50,7 +50,9 @@ def _rule(kind: str) -> dict[str, Any]:
 def _result(finding: dict[str, Any], folder: Path, *, fails_on_race: bool) -> dict[str, Any]:
     if not finding["confirmed"]:
         level = "note"
-    elif finding["harm"] == "needless-error" or (finding["kind"] == "race" and not fails_on_race):
+    elif (
+        finding["deferred"] or finding["harm"] == "needless-error" or (finding["kind"] == "race" and not fails_on_race)
+    ):
         level = "warning"
     else:
         level = "error"

@@ -76,6 +76,8 @@ class TrialSearch:
     def __init__(self, routes: CallRoutes, *, is_pytest: bool) -> None:
         self.routes = routes
         self.sites: set[CallSite] = set()
+        self.callers: set[CallSite] = set()
+        """The lines that have led to the sites, each with the request's operation."""
         self.reruns = 0
         self.is_finished = False
         self._is_pytest = is_pytest
@@ -91,6 +93,7 @@ class TrialSearch:
     def learn(self, test: str, run: RecordedRun, *, is_comparable: bool) -> None:
         """Note a test's sites. Unless the run `is_comparable` with later ones, the test is run again before a trial."""
         self.sites.update(each.site for each in run.exchanges if each.site is not None)
+        self.callers.update(caller for each in run.exchanges if each.site is not None for caller in each.caller_sites)
         if is_comparable:
             self._undisturbed[test] = run
         proposed = list(candidates(test, run, self._deciding))
@@ -193,7 +196,8 @@ class TrialSearch:
         """Return the trial as it is to run."""
         trial = aimed_by_content(waiting.trial, waiting.exchange, self._undisturbed[waiting.trial.test])
         is_stuck = trial.fault == STUCK_BATCH and self._is_pytest
-        return replace(trial, repeats=STUCK_REPEATS if is_stuck else runner.repeats)
+        repeats = STUCK_REPEATS if is_stuck else runner.repeats
+        return replace(trial, repeats=repeats, test_fails_anyway=trial.test in self._failing)
 
     def _look_at(self, target: SiteTarget, waiting: WaitingTrial, run: RecordedRun) -> None:
         """Judge a trial provisionally, with one run as both controls, and decide what the target needs next."""

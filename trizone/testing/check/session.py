@@ -83,8 +83,12 @@ class CheckSession:
         accepted = commented | _passing_through(routes, set(listed)) | self._accepted
         covered = {each.executed[0] for each in (*routes, *accepted)}
         others = set() if self.options.only else set(map(self._sources.original, self.search.sites - covered))
+        targets = grouped(each for each in routes if each not in accepted)
+        sites = sorted(set(map(self._sources.original, self.search.sites | self.search.callers)))
         return CheckReport(
-            targets=grouped(each for each in routes if each not in accepted),
+            targets=targets,
+            sites=sites,
+            deferred=self._baseline.deferred(targets, sites),
             accepted=list(dict.fromkeys((route.kind, site) for route, site in accepted.items())),
             other_sites=sorted(others),
             kinds=[each for each in KINDS if each != "race" or self.options.is_pytest],
@@ -101,8 +105,9 @@ class CheckSession:
             return [f"Error: no call site of these tests matches {' or '.join(map(repr, options.only))}."], True
         lines = list(text_lines(report, self._sources.line, is_selection=bool(options.only)))
         lines += dict.fromkeys(self._warnings)
-        has_failed = any(each.trial.kind != "race" or options.fails_on_race for each in report.confirmed)
-        if report.confirmed and not has_failed:
+        due = [each.trial for each in report.confirmed if (each.trial.kind, each.trial.site) not in report.deferred]
+        has_failed = any(each.kind != "race" or options.fails_on_race for each in due)
+        if due and not has_failed:
             lines.append(RACES_PASS)
         if not report.is_complete:
             lines.append(INTERRUPTED)

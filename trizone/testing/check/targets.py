@@ -116,8 +116,7 @@ class CallRoutes:
     def route_of(self, candidate: Candidate) -> CallRoute:
         """Return the candidate's route, and add it if it is new."""
         exchange = candidate.exchange
-        callers = (CallSite(*each, operation=exchange.operation) for each in exchange.origin.callers)
-        executed = (exchange.site or CallSite(), *callers)
+        executed = (exchange.site or CallSite(), *exchange.caller_sites)
         key = (candidate.kind, executed, candidate.depth)
         if key not in self._known:
             places = tuple(map(self._original, executed))

@@ -4,6 +4,7 @@ import json
 
 import pytest
 
+from trizone.testing.check import rule_versions
 from trizone.testing.check.model import CallSite, Exchange, Origin, RecordedRun, SourceLine
 from trizone.testing.check.search import Runner
 from trizone.testing.check.session import CheckOptions, CheckSession
@@ -35,8 +36,8 @@ def checked(folder, *programs, **options):
         session.search.learn(str(number), run_of(*program, False), is_comparable=True)
     runner = Runner(lambda plan: {test: run_of(*programs[int(test)], plan[test]) for test in plan}, 1, 3, 2)
     session.run(runner, lambda *_: None)
-    lines, _ = session.finish(lambda _: "again")
-    return json.loads((folder / "report.json").read_text()) | {"text": "\n".join(lines)}
+    lines, has_failed = session.finish(lambda _: "again")
+    return json.loads((folder / "report.json").read_text()) | {"text": "\n".join(lines), "failed": has_failed}
 
 
 def at(line, behaviour="doubles", file="app.py", function="", through=()):
@@ -150,3 +151,63 @@ def test_sarif_has_paths_from_the_repositorys_top_and_no_markup_from_the_applica
 def test_a_sarif_file_replaces_nothing_else(tmp_path, name):
     with pytest.raises(ValueError, match=name):
         checked(tmp_path, sarif=tmp_path / name)
+
+
+def upgrade(monkeypatch):
+    """Add the rule of a later release, which alone finds the writes that are applied twice."""
+    version = rule_versions.RULES_VERSION + 1
+    rule = rule_versions.AddedRule(version, lambda finding: not finding.verdict.is_needless_error)
+    monkeypatch.setattr(rule_versions, "ADDED_RULES", (*rule_versions.ADDED_RULES, rule))
+    for module in ("baseline", "report"):
+        monkeypatch.setattr(f"trizone.testing.check.{module}.RULES_VERSION", version)
+
+
+@pytest.mark.parametrize("through", [(), [WRAPPER]])
+@pytest.mark.parametrize(
+    ("source", "behaviours", "deferred"),
+    [
+        pytest.param("add(1)", {1: "doubles"}, [True], id="unchanged"),
+        pytest.param("\n\nadd( 1 )", {3: "doubles"}, [True], id="moved"),
+        pytest.param("add(2)", {1: "doubles"}, [False], id="edited"),
+        pytest.param("add(2)\nadd(1)", {1: "doubles", 2: "doubles"}, [False, True], id="new"),
+        pytest.param("add(1)\nadd(1)", {1: "is safe", 2: "doubles"}, [False], id="copied"),
+        pytest.param("add(1)", {1: "fails"}, [False], id="found by an old rule"),
+    ],
+)
+def test_a_new_rule_is_deferred_only_at_known_sites(tmp_path, monkeypatch, source, behaviours, deferred, through):
+    save(tmp_path / "app.py", "add(1)")
+    before = checked(tmp_path, at(1, "is safe", function="pay", through=through))
+    known = save(tmp_path / "known.json", json.dumps(before))
+    upgrade(monkeypatch)
+    save(tmp_path / "app.py", source)
+    report = checked(
+        tmp_path, *(at(*each, function="pay", through=through) for each in behaviours.items()), baseline=known
+    )
+    assert ([each["deferred"] for each in report["findings"]], report["failed"]) == (deferred, not all(deferred))
+
+
+def test_a_deferred_finding_is_a_warning_until_the_baseline_is_renewed(tmp_path, monkeypatch):
+    save(tmp_path / "app.py", "add(1)\nadd(2)")
+    known = tmp_path / "report.json"
+    checked(tmp_path, at(1, "is safe"), at(2, "is safe"))
+    upgrade(monkeypatch)
+    report = checked(tmp_path, at(1), at(2, "is safe"), baseline=known, sarif=tmp_path / "sarif")
+    assert "do not change the exit code:\n  app.py:1 [lost-reply]" in report["text"]
+    assert json.loads((tmp_path / "sarif").read_text())["runs"][0]["results"][0]["level"] == "warning"
+    report = checked(tmp_path, at(1), at(2), baseline=known)
+    assert (places(report, "accepted"), places(report), report["failed"]) == (["app.py:1"], ["app.py:2"], True)
+
+
+@pytest.mark.parametrize(("members", "fails"), [({}, False), ({"complete": True}, True)])
+def test_the_member_complete_dates_a_report_without_a_version(tmp_path, monkeypatch, members, fails):
+    monkeypatch.setattr(rule_versions, "ADDED_RULES", [rule_versions.AddedRule(2, lambda _: True)])
+    sites = [{"kind": None, "file": "app.py", "line": 1, "operation": "UpdateItem"}, "malformed", {"file": []}]
+    known = save(tmp_path / "known.json", json.dumps({"findings": [], "not_exercised": sites} | members))
+    assert checked(tmp_path, at(1), baseline=known)["failed"] is fails
+
+
+@pytest.mark.parametrize("version", ["2", 0, True, None])
+def test_a_wrong_version_of_the_rules_is_refused(tmp_path, version):
+    known = save(tmp_path / "known.json", json.dumps({"findings": [], "rules_version": version}))
+    with pytest.raises(ValueError, match="its rules_version is not"):
+        checked(tmp_path, baseline=known)
