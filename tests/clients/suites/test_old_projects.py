@@ -130,3 +130,13 @@ def test_the_sdk_v2_gets_the_endpoint_and_no_profile(node_project, through_turbo
     output = run_python(node_project, "trizone", "run", "--", *command).stdout
     for expected in ("key undefined", "ResourceNotFoundException", "127.0.0.1 1", "Trizone served 3 requests."):
         assert expected in output, output
+
+
+@pytest.mark.parametrize("version", ["==4.23.2", ""])
+@pytest.mark.parametrize("setting", ["passenv", "pass_env", "[testenv:py]\npassenv", "[testenv:py]\npass_env"])
+def test_tox_keeps_the_variables_that_its_file_lists_in_either_spelling(tmp_path, setting, version):
+    tox = installed(Client(f"tox{version.replace('==', '-')}", "", python=(f"tox{version}",))) / "bin/tox"
+    (tmp_path / "tox.ini").write_text(f"[testenv]\n{TOX_SECTION}\n{setting} = MINE")
+    output = run_python(tmp_path, "trizone", "run", "--", "env", "MINE=mine", "VIRTUALENV_NO_SEED=1", str(tox)).stdout
+    shown = [each.split() for each in output.splitlines() if each.startswith("got")]
+    assert [(each[1][:16], *each[2:]) for each in shown] == [("http://127.0.0.1", os.devnull, "mine")], output

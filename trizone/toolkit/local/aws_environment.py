@@ -6,13 +6,11 @@ Everything that starts a user's program uses them: `trizone run`, scenarios, han
 from __future__ import annotations
 
 import os
-import re
-from collections.abc import Collection, Iterator, Mapping
-from contextlib import suppress
-from itertools import islice, product
-from os import getcwd  # a test may patch os.getcwd while it starts a child
+from collections.abc import Collection, Mapping
 from pathlib import Path
 from typing import Final
+
+from trizone.toolkit.local.tox_settings import pass_env_settings
 
 ENDPOINT_VARIABLES: Final = ("AWS_ENDPOINT_URL_DYNAMODB", "AWS_ENDPOINT_URL_DYNAMODB_STREAMS")
 IGNORES_ENDPOINTS: Final = "AWS_IGNORE_CONFIGURED_ENDPOINT_URLS"
@@ -50,13 +48,6 @@ _HIDDEN: Final = (
     "AWS_USE_DUALSTACK_ENDPOINT",
 )
 """Prefixes of the variables that a program with dummy credentials must not inherit."""
-_TOX_SECTIONS: Final = ("testenv", "env_run_base", "tool.tox.env_run_base")
-"""What all environments inherit, in tox.ini, tox.toml and pyproject.toml."""
-_TOX_FILES: Final = ("tox.ini", "setup.cfg", "tox.toml", "pyproject.toml")
-_TOX_BYTES_MAX: Final = 1 << 20
-_TOX_SECTIONS_MAX: Final = 100  # each adds 400 bytes to a variable, which Linux limits to 128 KiB
-_TOX_ENVIRONMENT: Final = re.compile(r"""\[((?:testenv:|env\.|tool\.tox\.env\.)[\w."'{}, -]+)\]""")
-_TOX_PASS_ENV: Final = re.compile(r"pass_?env\s*[=:]", re.IGNORECASE)
 
 
 def region_in(environment: Mapping[str, str]) -> str:
@@ -109,39 +100,9 @@ def node_preload(inherited: Mapping[str, str], file: Path = NODE_HOOK) -> dict[s
 def through_task_runners(inherited: Mapping[str, str], names: Collection[str]) -> dict[str, str]:
     """Return the variables that make tox and Turborepo pass on those with these names, which they would drop."""
     passed = ",".join((*names, "TOX_OVERRIDE", "TURBO_ENV_MODE"))
-    overrides = ";".join(f"{section}.pass_env+={passed}" for section in _tox_sections())
-    return {"TOX_OVERRIDE": extended(inherited.get("TOX_OVERRIDE", ""), ";", overrides), "TURBO_ENV_MODE": "loose"}
-
-
-def _tox_sections() -> list[str]:
-    """Return the sections that decide what tox passes on. An environment's own `pass_env` replaces the inherited."""
-    sections = list(_TOX_SECTIONS)
-    for name in _tox_files():
-        header = None
-        with suppress(OSError), open(name, encoding="utf-8-sig", errors="replace") as file:
-            for line in file.read(_TOX_BYTES_MAX).splitlines():
-                if line.startswith("["):
-                    header = _TOX_ENVIRONMENT.match(line)
-                elif header and _TOX_PASS_ENV.match(line.lstrip()):
-                    generated = _generated_sections(re.sub("[\"' ]", "", header[1]))
-                    sections += islice(generated, _TOX_SECTIONS_MAX - len(sections))
-    return sections
-
-
-def _tox_files() -> list[Path]:
-    """Return the files that may configure tox, from the nearest folder at or above the current one that has any."""
-    with suppress(OSError):
-        current = Path(getcwd())
-        for folder in (current, *current.parents):
-            if files := [folder / name for name in _TOX_FILES if os.path.isfile(folder / name)]:
-                return files
-    return []
-
-
-def _generated_sections(header: str) -> Iterator[str]:
-    """Return the sections for which a header such as `testenv:py{310,311}` stands."""
-    choices = [part.split(",") for part in re.split("[{}]", header)]
-    return map("".join, product(*choices))
+    given = inherited.get("TOX_OVERRIDE", "")
+    overrides = ";".join(f"{setting}+={passed}" for setting in pass_env_settings(given))
+    return {"TOX_OVERRIDE": extended(given, ";", overrides), "TURBO_ENV_MODE": "loose"}
 
 
 def extended(value: str, separator: str, addition: str) -> str:
