@@ -30,6 +30,8 @@ from trizone.scenario.verdicts import ScenarioRun, checks_of
 from trizone.toolkit.client.dynamo_client import UNSIGNED
 from trizone.toolkit.client.router_client import RouterClient
 from trizone.toolkit.local.aws_environment import dummy_environment
+from trizone.toolkit.local.dummy_profiles import write_dummy_profiles
+from trizone.toolkit.local.temporary import temporary_folder
 
 POLL_S = 0.02
 FIRST_REQUEST_S = 120.0
@@ -177,13 +179,23 @@ def running_program(
     """Run the program during the block, and end its process group afterwards.
 
     Unless `dynamodb_only`, the user's AWS variables are removed, so that they cannot give a program that ignores the
-    endpoint access to AWS.
+    endpoint access to AWS. The user's profiles keep their names, and have dummy keys.
     """
     inherited = dict(os.environ)
     if not dynamodb_only:
         inherited = {name: value for name, value in inherited.items() if not name.startswith("AWS_") or name in _KEPT}
         variables = {"AWS_ENDPOINT_URL": endpoint, **variables}
-    environment = dummy_environment(inherited, endpoint, region, variables)
+    with temporary_folder() as folder:
+        profiles = write_dummy_profiles(folder, os.environ, region)
+        environment = dummy_environment(inherited, endpoint, region, {**profiles, **variables})
+        with _process_group(command, environment, stdout) as program:
+            yield program
+
+
+@contextmanager
+def _process_group(
+    command: Sequence[str], environment: Mapping[str, str], stdout: int | None
+) -> Iterator[subprocess.Popen[bytes]]:
     with explaining_os_errors(f"{command[0]} cannot be started"):
         program = subprocess.Popen(
             command, env=environment, stdin=subprocess.DEVNULL, stdout=stdout, start_new_session=True
