@@ -23,7 +23,7 @@ from trizone.cluster.requests.executor import Executor
 from trizone.cluster.runtime.clock import Clock
 from trizone.cluster.runtime.pace import Pace, TimeShare
 from trizone.cluster.runtime.random_source import RandomSource
-from trizone.cluster.settings import DEFAULT_ARCHIVE_BYTES_PER_SECOND, AutoAdminSettings
+from trizone.cluster.settings import AutoAdminSettings
 from trizone.dynamo.table import TableKeys
 
 TABLES_AT_ONCE: Final = 8
@@ -137,11 +137,11 @@ class ArchiverContext:
         await self._pace.take(size)
 
     async def pace_backup(self, size: int, *, busy: bool = False) -> None:
-        """Wait as `pace` does, but only if the node is `busy`, or the operator has changed the rate limit.
+        """Wait as `pace` does, but only if the node is `busy`, or the operator has set the rate limit.
 
         By default, snapshots and backups thus run at full speed while they disturb no client.
         """
-        if busy or self.settings.archive_bytes_per_second != DEFAULT_ARCHIVE_BYTES_PER_SECOND:
+        if busy or self.settings.archive_limits_idle:
             await self.pace(size, busy=busy)
 
     def book_upload(self, lag_s: float) -> float:

@@ -39,6 +39,7 @@ _NO_SETTINGS = (
     *(PARENT_VARIABLE, GATE_VARIABLE, ADVISE_VARIABLE),
     *(START_VARIABLE, CONSOLE_VARIABLE, DAX_VARIABLE, SEED_VARIABLE, STACK_VARIABLE),
     *(SINGLE_PROCESS_VARIABLE, ISOLATE_VARIABLE),
+    "TRIZONE_KEEP_ENDPOINT",  # see testing/redirect/environments.py
 )
 
 _ServiceLink = re.compile(r"_(SERVICE_HOST|SERVICE_PORT(_\w+)?|PORT|PORT_\d+_(TCP|UDP)(_\w+)?)$")
@@ -93,9 +94,14 @@ def _table(content: bytes, source: str) -> dict[str, Any]:
 
 
 def implied_by(explicit: dict[str, Any]) -> dict[str, Any]:
-    """Return the implied settings: an explicit `partitions_per_table` is the default of the two related counts."""
-    derived = {"partitions_per_provisioned_table", "partitions_per_throttled_table"} - explicit.keys()
-    return dict.fromkeys(derived, explicit["partitions_per_table"]) if "partitions_per_table" in explicit else {}
+    """Return the settings whose defaults follow from those that the user has given."""
+    implied: dict[str, Any] = {}
+    if "partitions_per_table" in explicit:
+        related = ("partitions_per_provisioned_table", "partitions_per_throttled_table")
+        implied |= dict.fromkeys(related, explicit["partitions_per_table"])
+    if "archive_bytes_per_second" in explicit:
+        implied["archive_limits_idle"] = True
+    return {name: value for name, value in implied.items() if name not in explicit}
 
 
 def _settings(kind: type[S], layers: Sequence[tuple[str, dict[str, Any]]]) -> S:

@@ -45,7 +45,6 @@ LOG_BLOCK_BYTES = 4096
 LOG_SEGMENT_BYTES_MIN = 1 << 20
 DEFAULT_LOG_BYTES_MAX = 8 << 30
 DEFAULT_SNAPSHOT_BYTES_PER_SECOND = 64 << 20
-DEFAULT_ARCHIVE_BYTES_PER_SECOND = 32 << 20
 
 
 class SettingsError(Exception):
@@ -235,8 +234,11 @@ class AutoAdminSettings(Settings, frozen=True, kw_only=True, forbid_unknown_fiel
     streams are deleted with their table."""
     archive_interval: Annotated[float, Meta(gt=0, le=20)] = 1.0
     """Seconds between two uploads of a table's changes to the archive."""
-    archive_bytes_per_second: Bytes = DEFAULT_ARCHIVE_BYTES_PER_SECOND
-    """The rate limit for backups and for scrubbing the archive. The default limits backups only under load."""
+    archive_bytes_per_second: Bytes = 32 << 20
+    """The rate limit for backups and for scrubbing the archive."""
+    archive_limits_idle: bool = False
+    """Whether that limit also holds for the backups of an idle cluster. Setting `archive_bytes_per_second`, to any
+    value, makes this true by default."""
     archive_scrub_interval: Seconds = 604_800.0
     """Seconds between two checks of all of a table's objects in the archive."""
     archive_grace_period: Seconds = 86_400.0

@@ -25,7 +25,6 @@ from trizone.cluster.archive.folder import TableFolder
 from trizone.cluster.archive.manifest import TableManifest, TableSnapshot
 from trizone.cluster.archive.records import BACKUPS, Fork
 from trizone.cluster.objects.store import StoreFullError
-from trizone.cluster.settings import DEFAULT_ARCHIVE_BYTES_PER_SECOND
 from trizone.dynamo.errors import ApiError
 from trizone.operator_tools.backup.sources import TablePast, backup_choice, backups_of
 from trizone.operator_tools.backup.verify import ArchiveCheck
@@ -395,11 +394,11 @@ def test_a_table_that_pauses_briefly_is_not_polled_like_an_idle_one(monkeypatch)
     run(story)
 
 
-@pytest.mark.parametrize(("limit", "sleeps"), [(DEFAULT_ARCHIVE_BYTES_PER_SECOND, False), (64 << 20, True)])
-def test_a_backup_of_an_idle_cluster_waits_for_a_rate_limit_only_if_the_user_has_set_one(limit, sleeps):
+@pytest.mark.parametrize("sleeps", [False, True])
+def test_a_backup_of_an_idle_cluster_waits_for_a_rate_limit_only_if_the_user_has_set_one(sleeps):
     async def story(copy, _):
         with patch.object(ArchiverContext, "pace", autospec=True, side_effect=ArchiverContext.pace) as paced:
             await copy.back_up()
         assert paced.called is sleeps
 
-    run(story, archive_bytes_per_second=limit)
+    run(story, archive_limits_idle=sleeps)

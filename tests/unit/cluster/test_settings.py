@@ -8,7 +8,7 @@ from typing import get_origin, get_type_hints
 
 import pytest
 
-from trizone.cluster.configuration import parse_settings, read_settings
+from trizone.cluster.configuration import parse_settings, read_settings, with_values
 from trizone.cluster.settings import (
     AutoAdminSettings,
     ReplicatorSettings,
@@ -188,3 +188,20 @@ def test_the_partitions_of_a_new_table_are_bounded(kind: str) -> None:
     content = f'cluster_id = "c"\ndata = "d"\npartitions_per_{kind} = 1000000'
     with pytest.raises(SettingsError, match=rf"partitions_per_{kind}.*10,?000\b"):
         parse_settings(AutoAdminSettings, content.encode(), "f")
+
+
+@pytest.mark.parametrize(
+    ("values", "limits_idle"),
+    [
+        ({}, False),
+        ({"archive_bytes_per_second": "33554432"}, True),
+        ({"archive_bytes_per_second": "1000"}, True),
+        ({"archive_bytes_per_second": "1000", "archive_limits_idle": "false"}, False),
+    ],
+)
+def test_a_given_archive_rate_limits_an_idle_cluster_even_if_it_is_the_default(values, limits_idle):
+    least = 'cluster_id = "c"\ndata = "d"\n'
+    own_file = least + "".join(f"{name} = {value}\n" for name, value in values.items())
+    launchers_file = format_settings(with_values(parse_settings(AutoAdminSettings, least.encode(), "f"), values))
+    for content in (own_file.encode(), launchers_file):
+        assert parse_settings(AutoAdminSettings, content, "f").archive_limits_idle is limits_idle
