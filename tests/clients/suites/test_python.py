@@ -35,7 +35,7 @@ def test_a_suite_with_other_clients_runs_unchanged(tmp_path, python):
 
 def test_tables_come_from_motos_cloudformation(tmp_path, python):
     output = run_suite(tmp_path, *PYTEST, "--trizone", "motos_stacks.py", python=python)
-    assert "\n6 passed" in output, output
+    assert "\n7 passed" in output, output
     assert output.count("of moto's CloudFormation was not deployed") == 2
     assert "Warning: the table faulty" in output
 

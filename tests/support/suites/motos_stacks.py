@@ -65,6 +65,13 @@ def test_a_new_name_replaces_the_table_and_a_retained_one_stays():
         deploy("create", TableName="new")
 
 
+def test_a_table_that_the_test_creates_again_still_ends_with_its_stack():
+    deploy("create", TableName="sacks")
+    client().create_table(TableName="sacks", **SCHEMA)
+    client("cloudformation").delete_stack(StackName="mill")
+    assert tables() == []
+
+
 def test_a_table_that_aws_would_refuse_is_only_a_warning():
     deploy("create", TableName="faulty", AttributeDefinitions=[{"AttributeName": "id", "AttributeType": "X"}])
     assert tables() == []

@@ -17,9 +17,9 @@ def run_suite(folder, *words, python=sys.executable):
     return run_python(folder, *words, python=python).stdout
 
 
-def run_python(folder, *words, python=sys.executable, timeout=100):
-    """Run `python -m WORDS` in the folder, with both outputs in `stdout`."""
-    environment = {"PATH": os.environ["PATH"], "HOME": str(folder), "PYTHONPATH": str(ROOT)}
+def run_python(folder, *words, python=sys.executable, timeout=100, source=ROOT):
+    """Run `python -m WORDS` in the folder, with both outputs in `stdout`. Trizone comes from `source`."""
+    environment = {"PATH": os.environ["PATH"], "HOME": str(folder), "PYTHONPATH": str(source)}
     environment |= {"AWS_DEFAULT_REGION": "eu-west-2", "AWS_EC2_METADATA_DISABLED": "true"}
     environment |= {"HTTPS_PROXY": "http://127.0.0.1:1", "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"}
     pipes = {"stdout": subprocess.PIPE, "stderr": subprocess.STDOUT}

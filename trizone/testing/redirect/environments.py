@@ -8,9 +8,11 @@ from __future__ import annotations
 
 import os
 from collections.abc import Callable, Iterator, Mapping
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from functools import partial
+from ipaddress import ip_address
 from typing import Any, Final, TypeAlias
+from urllib.parse import urlsplit
 
 from trizone.testing.redirect.own_clusters import is_own_cluster
 from trizone.testing.redirect.patches import Patches
@@ -23,6 +25,8 @@ from trizone.toolkit.local.aws_environment import (
     redirection,
 )
 
+KEEP_VARIABLE: Final = "TRIZONE_KEEP_ENDPOINT"
+"""If this is 1 for a child or for the suite, the child keeps an endpoint on loopback."""
 _STARTERS: Final = (
     ("subprocess", "Popen._execute_child", 7),  # also behind asyncio's subprocesses and os.popen
     ("os", "execve", 2),  # also behind the other exec and spawn functions that take an environment
@@ -40,12 +44,14 @@ _Method: TypeAlias = Callable[..., Any]
 class ChildEnvironments:
     """The patches that redirect child processes while `is_active`.
 
-    With `hides_keys`, a child gets a dummy access key unless the suite has set one.
+    With `hides_keys`, a child gets a dummy access key unless the suite has set one. `warn` is told when a child
+    loses an endpoint on loopback, which may be that of a test's stub.
     """
 
-    def __init__(self, endpoint: str, patches: Patches, *, hides_keys: bool) -> None:
+    def __init__(self, endpoint: str, patches: Patches, warn: Callable[[str], None], *, hides_keys: bool) -> None:
         self.is_active = True
         self._endpoint = endpoint
+        self._warn = warn
         self._defaults = NO_OTHER_KEYS | DUMMY_KEY if hides_keys else {}
         self._exported: set[str] = set()
         for module, function, position in _STARTERS:
@@ -86,11 +92,13 @@ class ChildEnvironments:
         elif position is not None and position < len(arguments) and arguments[position] is not None:
             arguments = (*arguments[:position], self._completed(arguments[position]), *arguments[position + 1 :])
         else:
+            self._warn_of_lost_endpoints(os.environ)
             self.export()
         return original(*arguments, **keywords)
 
     def _completed(self, environment: Mapping[Any, Any]) -> dict[str, str]:
         texts = {os.fsdecode(name): os.fsdecode(value) for name, value in environment.items()}
+        self._warn_of_lost_endpoints(texts)
         return texts | self._changes(texts)
 
     def _changes(self, environment: Mapping[str, str]) -> dict[str, str]:
@@ -98,10 +106,42 @@ class ChildEnvironments:
         missing = {name: value for name, value in self._defaults.items() if name not in environment}
         if not self.is_active:
             return missing
-        named = environment.get(ENDPOINT_VARIABLES[0]) or environment.get("AWS_ENDPOINT_URL", "")
-        # Keep an endpoint that leads to a test's own `trizone.Cluster`, or to a key or region of the test server.
-        is_kept = is_own_cluster(named) or named.startswith(f"{self._endpoint}/")
-        return missing | redirection(environment, named if is_kept else self._endpoint, self._defaults)
+        named = _named_endpoint(environment, ENDPOINT_VARIABLES[0])
+        redirected = redirection(environment, named if self._is_trizones(named) else self._endpoint, self._defaults)
+        kept = self._other_local_endpoints(environment) if _keeps_endpoints(environment) else {}
+        return missing | redirected | kept
+
+    def _is_trizones(self, url: str) -> bool:
+        """Return whether the URL leads to the test server, one of its keys or regions, or a test's own `Cluster`."""
+        return is_own_cluster(url) or f"{url}/".startswith(f"{self._endpoint}/")
+
+    def _other_local_endpoints(self, environment: Mapping[str, str]) -> dict[str, str]:
+        """Return the endpoints on loopback that are not Trizone's, by variable."""
+        named = {variable: _named_endpoint(environment, variable) for variable in ENDPOINT_VARIABLES}
+        return {variable: url for variable, url in named.items() if _is_loopback(url) and not self._is_trizones(url)}
+
+    def _warn_of_lost_endpoints(self, environment: Mapping[str, str]) -> None:
+        if self.is_active and not _keeps_endpoints(environment):
+            for url in self._other_local_endpoints(environment).values():
+                address = urlsplit(url).netloc.rpartition("@")[2]
+                self._warn(
+                    f"a child process got Trizone's endpoint instead of {address}; {KEEP_VARIABLE}=1 keeps that."
+                )
+
+
+def _named_endpoint(environment: Mapping[str, str], variable: str) -> str:
+    return environment.get(variable) or environment.get("AWS_ENDPOINT_URL", "")
+
+
+def _keeps_endpoints(environment: Mapping[str, str]) -> bool:
+    return environment.get(KEEP_VARIABLE, os.environ.get(KEEP_VARIABLE)) == "1"
+
+
+def _is_loopback(url: str) -> bool:
+    with suppress(ValueError):
+        host = urlsplit(url).hostname or ""
+        return host == "localhost" or ip_address(host).is_loopback
+    return False
 
 
 @contextmanager

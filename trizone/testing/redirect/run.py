@@ -59,7 +59,7 @@ class SuiteRun:
         stack.enter_context(changed_environment({"AWS_EC2_METADATA_DISABLED": "true"}))
         if for_ci:
             stack.enter_context(hidden_keys(patches))
-        self._children = ChildEnvironments(self.process.endpoint, patches, hides_keys=for_ci)
+        self._children = ChildEnvironments(self.process.endpoint, patches, self.warnings.append, hides_keys=for_ci)
         self._children.export()
         stack.callback(self.restore_endpoint_variables)
         stack.callback(setattr, SuiteRun, "current", SuiteRun.current)
@@ -129,8 +129,9 @@ class SuiteRun:
         return "Trizone's server has ended."
 
     def requests(self) -> int:
-        """Return how many requests have arrived. If the server has died, this notes a warning and returns 0."""
+        """Return how many requests have arrived, and note the server's warnings. If it has died, warn and return 0."""
         try:
+            self.warnings += self.process.call("warnings")
             return int(self.process.call("requests"))
         except RuntimeError:
             self.warnings.append(SERVER_ENDED)

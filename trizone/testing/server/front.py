@@ -8,11 +8,11 @@ from __future__ import annotations
 
 import logging
 import socket
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager
 from functools import partial
 from itertools import count
-from typing import Final, TypeVar
+from typing import Final, TypeAlias, TypeVar
 
 import msgspec
 
@@ -40,6 +40,8 @@ NOBODY: Final = Owner("", "")
 """The owner that stands for the server's default key and region."""
 _ROUTES: Final = (RESET_PATH.encode(), CLOCK_PATH.encode())
 _GUARDED: Final = (*_ROUTES, FAULTS_PATH.encode())
+_TABLE_SETUP: Final = (b".CreateTable", b".UpdateTimeToLive")
+_Reconsider: TypeAlias = Callable[[Tenant, HttpRequest, HttpResponse], Awaitable[HttpResponse]]
 _Body = TypeVar("_Body")
 
 _log = logging.getLogger("trizone.single_process.front")  # its released name in JSON logs
@@ -50,6 +52,7 @@ class Front:
 
     `requests` counts the requests for DynamoDB and Streams, `refused` has the invalid ones, and `on_answer` sees all.
     `pass_on` gives a request to its cluster; `trizone.testing.check` replaces it to record and disturb requests.
+    `reconsider`, if set, may replace the refusal of a request that sets up a table.
     """
 
     def __init__(self, options: ServerOptions) -> None:
@@ -58,6 +61,7 @@ class Front:
         self.refused = RefusedRequests()
         self.on_answer: Callable[[Owner, HttpRequest, HttpResponse], None] = lambda *_: None
         self.pass_on: Callable[[Tenant, HttpRequest, Respond], None] = Tenant.handle
+        self.reconsider: _Reconsider | None = None
         self._options = options
         self._tasks = Tasks()
         self._changes = 0  # see CHANGES_MAX
@@ -114,10 +118,26 @@ class Front:
                 self._changes += 1
                 self._tasks.essential(self._serve(owner.key, request, respond))
             else:
-                self.pass_on(self.tenants.of(owner), request, respond)
+                tenant = self.tenants.of(owner)
+                if self.reconsider and request.headers.get(b"x-amz-target", b"").endswith(_TABLE_SETUP):
+                    respond = partial(self._review, partial(self.reconsider, tenant, request), respond)
+                self.pass_on(tenant, request, respond)
         except ApiError as error:
             request.leave_intake()
             self._answer(request, respond, error)
+
+    def _review(
+        self, reconsider: Callable[[HttpResponse], Awaitable[HttpResponse]], respond: Respond, answer: HttpResponse
+    ) -> None:
+        """Send a cluster's answer, but have a refusal reconsidered first."""
+
+        async def respond_later() -> None:
+            respond(await reconsider(answer))
+
+        if answer.status == 400:
+            self._tasks.essential(respond_later())
+        else:
+            respond(answer)
 
     def _guard(self, request: HttpRequest) -> None:
         """Raise ApiError unless this request may set faults, reset clusters or advance the clock."""

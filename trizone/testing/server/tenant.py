@@ -8,8 +8,8 @@ from __future__ import annotations
 import asyncio
 import logging
 import re
-from collections.abc import Collection
-from contextlib import AsyncExitStack, closing
+from collections.abc import Collection, Iterator
+from contextlib import AsyncExitStack, closing, contextmanager
 from functools import partial
 
 from msgspec.structs import replace
@@ -163,14 +163,11 @@ class Tenant:
             router = services.router
             before = _table_ids(services).values()
             self._loader = RouterClient(parse_endpoint(f"http://{router.address}"), {"AWS_REGION": self.owner.region})
-            had_faults = router.faults.active
-            router.faults.active = False
             try:
-                with closing(self._loader):
+                with closing(self._loader), without_faults(services):
                     await asyncio.to_thread(prepare, self._loader)
             except Exception as error:  # the held requests need an answer in any case
                 self._failure = validation(str(error))
-            router.faults.active |= had_faults
             self.seeded = set(_table_ids(services).values()).difference(before)
         self._services = services
         self._release()
@@ -199,6 +196,18 @@ class Tenant:
         if waiting := self._unanswered.pop(id(request), None):
             _, respond = waiting
             respond(answer)
+
+
+@contextmanager
+def without_faults(services: Services) -> Iterator[None]:
+    """Suspend the faults for requests during the block, in which the test server sends its own."""
+    faults = services.router.faults
+    had_faults = faults.active
+    faults.active = False
+    try:
+        yield
+    finally:
+        faults.active |= had_faults
 
 
 def _table_ids(services: Services) -> dict[str, str]:
