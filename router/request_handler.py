@@ -203,6 +203,11 @@ class RequestHandler:
         """Return whether the request names an operation, and its body has passed that operation's shape."""
         return self.context is not self._gateway.base_context
 
+    def _began_unwatched(self) -> bool:
+        """Return whether this request for items began before anybody watched, so that its calls were not observed."""
+        is_for_items = self._is_valid() and self.operation.spec.members is not None
+        return is_for_items and not isinstance(self.context.executor, CallTap)
+
     def _is_large_group(self) -> bool:
         """Return whether this is a batch or transaction that is too large to describe unless somebody watches."""
         return self._is_valid() and bool(self.operation.spec.group) and len(self._received.body) > DESCRIBED_BYTES_MAX
@@ -246,7 +251,7 @@ class RequestHandler:
                 attempts_omitted=trail.omitted,
             )
             gateway.history.add(record, self._started_at + seconds, is_shed=is_shed)
-        if gateway.feed.watched:
+        if gateway.feed.watched and not self._began_unwatched():
             gateway.feed.add(record, record.weight)
 
     def _description(

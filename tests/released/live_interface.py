@@ -42,11 +42,10 @@ def use(cluster: Cluster) -> dict[str, Any]:
     with stored.started(cluster, "requests", "--json", "--table", "strong"):
         log = cluster.folder / "command.log"
         eventually(
-            lambda: dynamodb.put_item(TableName="strong", Item=ITEM) and log.read_text().count("}\n") >= 2,
+            lambda: dynamodb.put_item(TableName="strong", Item=ITEM) and log.read_text().count("}\n"),
             timeout=TIMEOUT_S,
         )
-        # The first request may have begun before anybody watched, and then has no parts.
-        found["requests"] = json.loads(re.findall(r"\{.*\}", log.read_text())[1])
+        found["requests"] = json.loads(re.findall(r"\{.*\}", log.read_text())[0])
     found["trigger failures"] = eventually(lambda: shown(cluster, f"trigger failures {carts}"), timeout=TIMEOUT_S)
     found["user create"] = json.loads(
         cluster.command("user", "create", "one", "--key-file", cluster.folder / "key", "--json")

@@ -194,3 +194,16 @@ def test_workers_with_one_name_and_one_shared_address_are_told_apart():
 
 def test_a_kept_text_can_be_encoded():
     assert shortened("ä\ud800").encode() == "ä?".encode()
+
+
+async def test_a_watcher_does_not_get_a_request_that_began_before_it(site_of):
+    site = site_of()
+    site.start("DeleteItem", {"TableName": "orders", "Key": KEY})
+    cursor = site.gateway.feed.poll(b"").cursor
+    assert not site.answers
+    await settle()
+    await site.send("PutItem", PUT)
+    await site.send("GetItem", {})
+    assert [each.status for each in site.answers] == [200, 200, 400]
+    records = site.gateway.feed.poll(cursor.encode()).requests
+    assert [(each.operation, len(each.parts)) for each in records] == [("PutItem", 1), ("GetItem", 0)]
