@@ -60,6 +60,8 @@ class LoadPosition(msgspec.Struct, frozen=True, omit_defaults=True):
     etag: str = ""
     rows: int = 0
     finished: bool = False
+    before: TransferCounts | None = None
+    """The counts before the object `key`. Releases up to 0.5.0 did not store them."""
 
 
 class BadRow(NamedTuple):
@@ -99,12 +101,26 @@ class _Batch:
         return len(write.item)
 
 
-class _Round(NamedTuple):
-    """Sorted rows, and the checkpoint and the counts that hold once they are stored."""
+class _LoadProgress(NamedTuple):
+    """A checkpoint, and the counts of the rows before it."""
 
-    sorter: Sorter
     position: LoadPosition
     counts: TransferCounts
+
+    def rewound(self) -> _LoadProgress:
+        """Return the progress at the start of the checkpoint's object."""
+        before = self.position.before
+        if before is None:  # only the number of that object's rows is known
+            items = self.counts.items - self.position.rows
+            before = replace(self.counts, items=items) if items else TransferCounts()
+        return _LoadProgress(LoadPosition(self.position.key, before=before), replace(before, total=self.counts.total))
+
+
+class _Round(NamedTuple):
+    """Sorted rows, and the progress once they are stored."""
+
+    sorter: Sorter
+    progress: _LoadProgress
 
 
 def _with_vector_bytes(counts: TransferCounts, table: Table, written: Sequence[BulkWrite]) -> TransferCounts:
@@ -156,23 +172,27 @@ class FileLoad:
             raise JobFailedError("InternalServerError", advice)
         total = sum(each.size for each in self.objects)
         counts = replace(self.run.job.details(Transfer).counts, total=total)
+        start = position_of(self.run)
+        progress = _LoadProgress(start, counts)
+        if any(each.key == start.key and each.etag != start.etag for each in self.objects):
+            progress = progress.rewound()  # the object has changed, or was copied with another time
         if loads_blocks(self.run):
-            await self._load_blocks(counts)
+            await self._load_blocks(progress)
         else:
-            await self._load_writes(counts)
+            await self._load_writes(progress)
 
-    async def _load_blocks(self, counts: TransferCounts) -> None:
+    async def _load_blocks(self, start: _LoadProgress) -> None:
         """Store one round while the next is read."""
         steps = JobSteps(self.run.context.share)
         pace = IndexPace(self.run, steps)
         sorters: list[Sorter] = []
         try:
-            async with read_ahead(self._rounds(counts, sorters)) as rounds:
-                async for sorter, position, counts in rounds:
+            async with read_ahead(self._rounds(start, sorters)) as rounds:
+                async for sorter, progress in rounds:
                     loader = await begin_round(self.run)
                     steps.begin()
                     await loader.load(pace.pages(sorter.pages(steps)), steps)
-                    self._advance(position, counts)
+                    self._advance(*progress)
                     await sorter.discard()
                     sorters.remove(sorter)
         except OSError as error:
@@ -181,33 +201,33 @@ class FileLoad:
             for sorter in sorters:
                 sorter.close()
 
-    async def _rounds(self, counts: TransferCounts, sorters: list[Sorter]) -> AsyncIterator[_Round]:
+    async def _rounds(self, progress: _LoadProgress, sorters: list[Sorter]) -> AsyncIterator[_Round]:
         """Read, check and sort the rows after the checkpoint. Each new sorter is added to `sorters`."""
         context, steps = self.run.context, JobSteps(self.run.context.share)
         sorter, began = None, context.clock.boottime()
         ends_at = began + FIRST_ROUND_S
-        async for batch, position, read in self._batches(steps):
+        async for batch, position, read in self._batches(progress.position, steps):
             if sorter is None:
                 sorter = Sorter(context.scratch, encrypted=batch.table.encryption is not None)
                 sorters.append(sorter)
             await sorter.add([(write.key, write.size, write.item) for write in batch.writes], steps)
-            counts = replace(await self._count(batch, {}, counts), read=read)
+            progress = await self._count(batch, {}, progress, position, read)
             if position.finished or sorter.is_full or context.clock.boottime() >= ends_at:
-                yield _Round(sorter, position, counts)
+                yield _Round(sorter, progress)
                 # The next round may take as long as all rounds so far.
                 sorter, ends_at = None, 2 * context.clock.boottime() - began
                 steps.begin()
 
-    async def _load_writes(self, counts: TransferCounts) -> None:
+    async def _load_writes(self, progress: _LoadProgress) -> None:
         """Write one batch while the next is read."""
         context = self.run.context
         due, steps = context.clock.boottime(), JobSteps(context.share)
-        async with read_ahead(self._batches(steps)) as batches:
+        async with read_ahead(self._batches(progress.position, steps)) as batches:
             async for batch, position, read in batches:
                 due = await self._pace(batch, due)
                 rejected = await write_all(context, batch.table, batch.writes)
-                counts = replace(await self._count(batch, rejected, counts), read=read)
-                self._advance(position, counts)
+                progress = await self._count(batch, rejected, progress, position, read)
+                self._advance(*progress)
 
     def _advance(self, position: LoadPosition, counts: TransferCounts) -> None:
         run = self.run
@@ -223,28 +243,37 @@ class FileLoad:
         await asyncio.sleep(due - now)
         return due
 
-    async def _count(self, batch: _Batch, rejected: dict[bytes, ApiError], counts: TransferCounts) -> TransferCounts:
-        """Report the batch's bad rows, and return the counts after it."""
-        pairs = zip(batch.writes, batch.origins, strict=True)
+    async def _count(
+        self, batch: _Batch, rejected: dict[bytes, ApiError], progress: _LoadProgress, end: LoadPosition, read: int
+    ) -> _LoadProgress:
+        """Report the bad rows of a batch that reaches up to `end`, and return the progress after it."""
+        pairs = list(zip(batch.writes, batch.origins, strict=True))
         bad = batch.bad + [BadRow(*at, rejected[write.key].message) for write, at in pairs if write.key in rejected]
         if bad:
-            await self.report(counts, sorted(bad))
-        written = [write for write in batch.writes if write.key not in rejected]
-        counts = _with_vector_bytes(counts, self.run.context.table(batch.table.id), written)
-        size = counts.size + sum(write.size for write in written)
-        return replace(counts, items=counts.items + batch.rows, errors=counts.errors + len(bad), size=size)
+            await self.report(progress.counts, sorted(bad))
+        before = progress.position.before
+        if end.key != progress.position.key:  # the batch has begun another object
+            earlier = [write for write, (key, _, _) in pairs if key != end.key and write.key not in rejected]
+            before = self._added(progress.counts, earlier, sum(row.key != end.key for row in bad))
+        counts = self._added(progress.counts, [write for write in batch.writes if write.key not in rejected], len(bad))
+        return _LoadProgress(replace(end, before=before), replace(counts, read=read))
 
-    async def _batches(self, steps: JobSteps) -> AsyncIterator[tuple[_Batch, LoadPosition, int]]:
+    def _added(self, counts: TransferCounts, written: Sequence[BulkWrite], errors: int) -> TransferCounts:
+        """Return the counts with these items and this number of bad rows added."""
+        counts = _with_vector_bytes(counts, self.run.context.table(self.run.job.table), written)
+        size = counts.size + sum(write.size for write in written)
+        return replace(counts, items=counts.items + len(written) + errors, errors=counts.errors + errors, size=size)
+
+    async def _batches(self, start: LoadPosition, steps: JobSteps) -> AsyncIterator[tuple[_Batch, LoadPosition, int]]:
         """Yield each batch after the checkpoint, the position after it, and the bytes read so far."""
-        arn, start = self.run.job.details(Transfer).arn, position_of(self.run)
+        arn = self.run.job.details(Transfer).arn
         table = self.run.context.table(self.run.job.table)
         batch, read = _Batch(table), sum(each.size for each in self.objects if each.key < start.key)
         step_rows = step_bytes = 0  # what is left of the step
         for info in (each for each in self.objects if each.key >= start.key):
             source = ObjectRows(self.store, info, steps)
             first_id = int.from_bytes(blake2b(msgspec.json.encode([arn, info]), digest_size=8).digest())
-            # An object that has changed since the checkpoint is read from its start.
-            skip = start.rows if (info.key, info.etag) == (start.key, start.etag) else 0
+            skip = start.rows if info.key == start.key else 0
             async for index, row in source.rows(self.options, skip):
                 step_bytes -= batch.add(info.key, index, row, first_id) or STEP_BYTES  # a bad row may be large
                 step_rows -= 1

@@ -15,6 +15,7 @@ from tests.support.tiers import tiered
 from tests.support.waiting import until
 from trizone.cluster.catalog.jobs import JOBS
 from trizone.router.jobs.runner import TAKEOVER_S
+from trizone.router.transfers.transfer import Transfer
 
 pytestmark = pytest.mark.extended
 
@@ -241,5 +242,28 @@ def test_only_auto_admin_can_say_that_a_job_does_not_exist():
         assert await world.call("DescribeExport", **body) == "ExportNotFoundException"
         await world.cluster.auto_admin.crash()
         assert await world.client.call("DescribeExport", body) is None
+
+    run(story)
+
+
+@pytest.mark.parametrize("noun", tiered(["Import"], extended=["BulkOperation"]))
+def test_an_object_that_changes_before_a_job_resumes_is_counted_once(noun):
+    async def story(world):
+        objects = world.bucket.objects
+        objects.update({key: b'{"Item":{}}\n{"Item":{}}\n' + lines for key, lines in objects.items()})
+        if noun == "Import":
+            started = await world.call("ImportTable", **IMPORT)
+        else:
+            await world.call("CreateTable", **TABLE)
+            started = await world.call("StartBulkPutItems", **BULK)
+        await (await world.owner()).crash(power_lost=True)
+        objects.update({key: lines + b"\n" for key, lines in objects.items()})
+        world.cluster.start()
+        await world.until(lambda: all(router.ready for router in world.cluster.routers))
+        await world.ended(noun, started)
+        (job,) = JOBS.all(world.cluster.auto_admin.service.topology.records).values()
+        counts = job.details(Transfer).counts
+        assert (counts.items - counts.errors, counts.errors) == (COUNT, 2 * len(objects))
+        assert len(await world.items()) == COUNT
 
     run(story)
