@@ -259,7 +259,7 @@ def test_an_object_that_changes_before_a_job_resumes_is_counted_once(noun):
         await (await world.owner()).crash(power_lost=True)
         objects.update({key: lines + b"\n" for key, lines in objects.items()})
         world.cluster.start()
-        await world.until(lambda: all(router.ready for router in world.cluster.routers))
+        assert await until(lambda: all(router.ready for router in world.cluster.routers), 60, step=0.05)
         await world.ended(noun, started)
         (job,) = JOBS.all(world.cluster.auto_admin.service.topology.records).values()
         counts = job.details(Transfer).counts
