@@ -92,3 +92,10 @@ def test_the_readme_leads_to_an_index_of_every_page() -> None:
     pages = {page for page in DOCS if page.startswith("docs/") and not page.startswith("docs/developing/decisions/0")}
     assert pages - {INDEX} <= {f"docs/{link}" for link in LINK.findall(_read(INDEX))}
     assert INDEX in LINK.findall(_read("README.md"))
+
+
+def test_the_javascript_page_shows_the_text_of_the_examples() -> None:
+    snippets = re.findall(r"```js\n(.*?)```", (ROOT / "docs/using/javascript-tests.md").read_text(), re.DOTALL)
+    texts = {path: path.read_text() for path in ROOT.glob("examples/javascript/*/*") if path.is_file()}
+    assert not [snippet for snippet in snippets if not any(text.startswith(snippet) for text in texts.values())]
+    assert not [path for path, text in texts.items() if path.name.startswith("trizone") and text not in snippets]

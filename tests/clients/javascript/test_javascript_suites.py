@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import json
 import os
-import re
 import shutil
 import socket
 import subprocess
@@ -196,10 +195,3 @@ def test_jest_dynalite_workers_collide_on_one_key(tmp_path: Path) -> None:
     replace_in(tmp_path / "trizone.cjs", "${process.env.JEST_WORKER_ID}", "1")
     replace_in(tmp_path / "trizone.cjs", "let reset;", "let reset = true;")
     run_suite(tmp_path, "--isolate", ADVANCED, files=2).assert_collided()
-
-
-def test_the_page_shows_the_text_of_the_examples() -> None:
-    snippets = re.findall(r"```js\n(.*?)```", (ROOT / "docs/using/javascript-tests.md").read_text(), re.DOTALL)
-    texts = {path: path.read_text() for path in example_files("*")}
-    assert not [snippet for snippet in snippets if not any(text.startswith(snippet) for text in texts.values())]
-    assert not [path for path, text in texts.items() if path.name.startswith("trizone") and text not in snippets]

@@ -205,7 +205,7 @@ def with_vector_index(name):
 
 @pytest.mark.slow
 @pytest.mark.timeout(900)
-@pytest.mark.parametrize("tool", list(TOOLS))
+@pytest.mark.parametrize("tool", ["boto3", "AWS CLI", "JavaScript"])  # CI runs the first, which installs nothing
 def test_copied_code_creates_and_searches_a_vector_index(session, api, tmp_path, tool):
     client, command = TOOLS[tool]
     folder, table = installed(client) if client else tmp_path, with_vector_index(f"vectors{tool.replace(' ', '')}")
