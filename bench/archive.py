@@ -60,7 +60,7 @@ def main() -> None:
         enabled = {"PointInTimeRecoverySpecification": {"PointInTimeRecoveryEnabled": True}}
         for_each(recovering, "UpdateContinuousBackups", lambda name: {"TableName": name, **enabled})
         time.sleep(SETTLE_S)
-        _measure("idle", data, options.seconds // 2, lambda _: None)
+        _measure("idle", data, max(1, options.seconds // 2), lambda _: None)
         _measure("writing", data, options.seconds, write)
 
 
@@ -70,7 +70,7 @@ def _measure(what: str, data: Path, seconds: int, each_second: Callable[[int], N
     files, cpu, began, lags = _files(data), cpu_seconds(admins), time.monotonic(), []
     for turn in range(seconds):
         each_second(turn)
-        if turn % 5 == 4 and (archive := connect(data).status().archive) is not None:
+        if (turn % 5 == 4 or turn == seconds - 1) and (archive := connect(data).status().archive) is not None:
             lags.append(archive.lag_seconds)
         time.sleep(max(0, began + turn + 1 - time.monotonic()))
     elapsed, cpu, added = time.monotonic() - began, cpu_seconds(admins) - cpu, len(_files(data) - files)

@@ -6,16 +6,15 @@ import argparse
 import asyncio
 import os
 import signal
-import subprocess
-import sys
 import tempfile
 import time
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager, nullcontext
+from contextlib import nullcontext
 from functools import partial
 from pathlib import Path
 
+from bench.harness.busy import busy_core
 from bench.harness.calls import call, prepare
 from bench.harness.server import cpu_seconds, megabytes, running_cluster
 from trizone.cluster.configuration import read_settings
@@ -110,16 +109,6 @@ class Nodes:
         await asyncio.gather(*map(ask, self._pids()))
         await transport.close()
         return serving
-
-
-@contextmanager
-def busy_core() -> Iterator[None]:
-    """Another program keeps one core busy. It ends with this one."""
-    with subprocess.Popen([sys.executable, "-c", f"import os\nwhile os.getppid() == {os.getpid()}: pass"]) as spinner:
-        try:
-            yield
-        finally:
-            spinner.kill()
 
 
 def create_tables(endpoint: str, tables: int) -> list[str]:

@@ -13,7 +13,6 @@ import re
 import resource
 import shlex
 import statistics
-import subprocess
 import sys
 import tempfile
 from collections.abc import Iterator, Sequence
@@ -25,6 +24,7 @@ from urllib.request import urlopen
 
 import uvloop
 
+from bench.harness.busy import busy_core
 from bench.harness.flood import Flooded, drained_rate, flood, probe
 from bench.harness.overload_kinds import FILLING, KINDS, load_tables, other_get, requests_of
 from bench.harness.server import exiting_on_sigterm, impairments, started_cluster
@@ -189,8 +189,7 @@ def main() -> None:
     resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
     with ExitStack() as stack:
         if options.busy_core:
-            spinner = stack.enter_context(subprocess.Popen([sys.executable, "-c", "while True: pass"]))
-            stack.callback(spinner.kill)
+            stack.enter_context(busy_core())
         if options.against:
             source = checked_out(options.against, Path(stack.enter_context(tempfile.TemporaryDirectory())), parser)
             met = [_compare(kind, source, options) for kind in options.kinds]

@@ -27,8 +27,10 @@ PAUSE_S_MAX = 0.3
 MEMORY_MB_MAX = 0.7
 """Per partition."""
 LARGE_ITEM_BYTES = 40_000
+SMALL_ITEMS = 10_000
 COLLECTION_ITEMS = 10
 SPLITS_AT_ONCE = 16
+QUIET_S = 5.0
 DEADLINE_S = 1_800.0
 PROVISIONED = {
     "BillingMode": "PROVISIONED",
@@ -82,20 +84,20 @@ class Scenarios:
         return active, count > len(active) or any(each.split for each in active)
 
     async def _settled(self) -> int:
-        """Wait until no split has run and no parent has existed for five seconds. Returns the partition count."""
+        """Wait until no split has run and no parent has existed for `QUIET_S`. Returns the partition count."""
         began = quiet_since = time.monotonic()
         while (now := time.monotonic()) - began < DEADLINE_S:
             active, busy = await self._partitions()
             if busy:
                 quiet_since = now
-            elif now - quiet_since > 5.0:
+            elif now - quiet_since > QUIET_S:
                 return len(active)
             await asyncio.sleep(0.25)
         sys.exit("The splits did not end.")
 
     async def pauses(self, count: int) -> bool:
         """64 connections of puts, gets, queries and scans. The slowest put bounds a split's pause."""
-        numbers = [number * 7_919 % 10_000 for number in range(10_000)]  # neighbours are in different collections
+        numbers = [number * 7_919 % SMALL_ITEMS for number in range(SMALL_ITEMS)]  # neighbours differ in collection
         puts = [self._put(number, 1_000) for number in numbers]
         passed = not (await run(self._endpoint, all_of(puts), 64)).errors
         writes, reads = cycle(puts), cycle([request for number in numbers for request in self._reads(number)])

@@ -7,6 +7,7 @@ import time
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
 from functools import partial
+from itertools import count
 from typing import cast
 from urllib.parse import urlsplit
 
@@ -109,6 +110,6 @@ def all_of(requests: list[bytes]) -> Callable[[], bytes | None]:
 
 
 def for_seconds(requests: Iterator[bytes], seconds: float) -> Callable[[], bytes | None]:
-    """Requests for a fixed duration, starting now."""
-    end = time.perf_counter() + seconds
-    return lambda: next(requests) if time.perf_counter() < end else None
+    """Give requests for a fixed duration, starting now. There is at least one, however long connecting takes."""
+    end, asked = time.perf_counter() + seconds, count()
+    return lambda: next(requests) if next(asked) == 0 or time.perf_counter() < end else None

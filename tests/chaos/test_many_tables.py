@@ -6,7 +6,8 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from bench.elections import GATHERED, Nodes, busy_core, create_tables
+from bench.elections import GATHERED, Nodes, create_tables
+from bench.harness.busy import busy_core
 from bench.harness.calls import call
 from bench.harness.requests import key_of
 from bench.harness.server import impairments, running_cluster

@@ -1,8 +1,9 @@
 """Tests share code through helper modules, and suites share it through `tests/support/`."""
 
 import ast
+import re
 
-from tests.support.sources import imported_modules, python_files, tree
+from tests.support.sources import ROOT, imported_modules, python_files, tree
 
 SHARED = ("tests.support", "tests.tiers", "tests.simulation.checkers", "tests.simulation.workloads")
 ALSO = {
@@ -49,3 +50,12 @@ def calls_in_fixtures(path):
     for function in tree(path).body:
         if any("fixture" in ast.unparse(each) for each in getattr(function, "decorator_list", ())):
             yield from (node for node in ast.walk(function) if isinstance(node, ast.Call))
+
+
+def test_every_benchmark_has_a_test_that_runs_it():
+    """CI itself runs the cost budgets."""
+    tests = "".join(path.read_text() for path in ROOT.glob("tests/integration/benchmarks/test_*.py"))
+    commands = {name.removesuffix(".__main__") for name in re.findall(r'(?:output_of\(\s*f?|"-m", )"([\w.]+)', tests)}
+    files = [path for path in python_files("bench") if '__name__ == "__main__"' in (ROOT / path).read_text()]
+    programs = {path.removesuffix(".py").removesuffix("/__main__").replace("/", ".") for path in files}
+    assert programs - commands == {"bench.cost"}, "run each at a tiny size in tests/integration/benchmarks/"

@@ -7,7 +7,7 @@ import os
 
 import pytest
 
-from bench.elections import busy_core
+from bench.harness.busy import busy_core
 from bench.harness import load
 from bench.harness.calls import call, prepare
 from bench.harness.requests import Requests, key_of

@@ -1,0 +1,60 @@
+"""The benchmarks of what requests cost."""
+
+import json
+import re
+
+import pytest
+
+from bench.harness.requests import WORKLOADS
+from bench.put_trace import STEPS
+from tests.support.sources import HAS_GIT
+
+ONE_PAIR = "--workloads put --pairs 1 --seconds 0.5 --connections 4"
+
+
+@pytest.mark.extended
+def test_authentication_is_timed_for_each_kind_of_user(output_of):
+    assert len(re.findall(r"verify +[\d.]+ µs +judge +[\d.]+ µs", output_of("bench.authentication --seconds 0"))) == 3
+
+
+@pytest.mark.extended
+def test_messages_are_timed_on_both_transports(output_of):
+    assert re.match(r"grpcio .*: \d+ µs.*\na local socket: \d+ µs", output_of("bench.messages", WARM_UP=1, MESSAGES=9))
+
+
+@pytest.mark.slow
+def test_make_bench_measures_a_cluster_of_its_own(output_of):
+    _, *rows = output_of("bench.__main__ --connections 1 --seconds 0.05", WARM_UP_S=0).splitlines()
+    assert [(row[:14].strip(), row.split()[-1]) for row in rows] == [(name, "0") for name in WORKLOADS]
+
+
+@pytest.mark.slow
+def test_the_trace_of_a_put_has_every_step(output_of, monkeypatch):
+    monkeypatch.setenv("PYTHONPATH", "")  # so that the program's value is taken back
+    output = output_of("bench.put_trace", PUTS=20)
+    assert not [step for step in STEPS.values() if f" {step}\n" not in output]
+
+
+@pytest.mark.slow
+@pytest.mark.skipif(not HAS_GIT, reason="needs a git clone")
+def test_a_commit_is_compared_in_pairs(output_of):
+    assert re.search(r"new / old .*\nput +\d", output_of(f"bench.pairs HEAD {ONE_PAIR}"))
+
+
+@pytest.mark.slow
+def test_encryption_is_compared_in_pairs(output_of):
+    assert re.search(r"encrypted / plain .*\nput +\d", output_of(f"bench.encryption {ONE_PAIR}"))
+
+
+@pytest.mark.slow
+def test_the_comparison_with_peers_writes_its_figures(output_of, tmp_path):
+    """This part installs no other server."""
+    output_of(f"bench.peers --parts partitions --rounds 1 --seconds 0.1 --out {tmp_path}/peers", WARM_UP_S=0)
+    rounds = json.loads((tmp_path / "peers-partitions.json").read_text())["rounds"]
+    assert rounds["put 1 KB"].keys() == {"100 partitions", "1 partition"}
+
+
+@pytest.mark.slow
+def test_a_flood_is_measured(output_of):
+    output = output_of("bench.overload --kinds get --connections 4 --seconds 0.3", has_target=True, RECOVERY_S=0.1)
+    assert re.search(r"\nget +4 +\d", output)
