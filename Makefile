@@ -1,7 +1,7 @@
 # A menu. What a line does stands in tools/, so that it can be read, tested and run without make.
 # ARGS goes to the command behind the target:  make up ARGS="--port 9000 --nodes-per-zone 2"   make unit ARGS="-k number"
 .DEFAULT_GOAL := help
-.PHONY: help up drill drill-stop test test-extended test-full soak lint types unit property integration conformance fuzz parity test-clients test-compose simulation sim sim-mutants chaos chaos-regions bench bench-peers proto generated docs clean
+.PHONY: help up drill drill-stop test test-extended test-rotation test-full soak lint types unit property integration conformance fuzz parity test-clients test-compose simulation sim sim-mutants chaos chaos-regions bench bench-peers proto generated docs clean
 
 INSTALLED_FROM := pyproject.toml constraints.txt trizone/dynamo/_item_scan.c
 READY_TO_RUN := .venv/.ready-to-run
@@ -27,7 +27,10 @@ test: $(READY_TO_DEVELOP)          ## the quick verdict: every feature, a node k
 test-extended: $(READY_TO_DEVELOP) ## the expensive cases, which CI runs after make test
 	tools/test extended $(ARGS)
 
-test-full: $(READY_TO_DEVELOP)     ## both, and clients, containers, mutants, slow cases and rolling upgrades; resumes
+test-rotation: $(READY_TO_DEVELOP) ## the slow tests that CI runs for this commit; ARGS=--list or ARGS="--slice 3"
+	tools/test rotation $(ARGS)
+
+test-full: $(READY_TO_DEVELOP)     ## all three, and clients, containers, mutants, slow cases and rolling upgrades; resumes
 	tools/test full $(ARGS)
 
 soak: $(READY_TO_DEVELOP)          ## endurance runs and seed sweeps, within a time budget: MINUTES=240

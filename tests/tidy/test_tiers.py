@@ -88,6 +88,8 @@ def run_tier(*arguments):
         __main__.INTERRUPTED_RUNS = pathlib.Path("runs").absolute()
         __main__.repository_files = tuple
         __main__._provide_seaweed = tuple
+        __main__.select_new = lambda _: ["test_sample.py"]
+        plans.FEW_EXAMPLES = "-q"  # the sample has no Hypothesis
         raise SystemExit(__main__.main())"""
     done = subprocess.run([sys.executable, "-c", program, *arguments], stdout=subprocess.PIPE, text=True)
     return done.returncode, done.stdout
@@ -179,3 +181,13 @@ def test_every_test_file_belongs_to_a_stage_of_its_tier():
     assert not [path for path in files if not path.startswith((*folders(plans.full()), "tests/compose/"))]
     soaking = [path for path in files if "soak" in (ROOT / path).read_text()]
     assert not [path for path in soaking if not path.startswith(folders(plans.soak(0, 1)))]
+
+
+@pytest.mark.extended
+@pytest.mark.usefixtures("sample")
+def test_a_new_test_that_fails_once_fails_its_tier_and_a_round_keeps_its_limit(tmp_path):
+    (tmp_path / "test_sample.py").write_text("def test_once(): open('ran', 'x')\ndef test_late(): assert False")
+    assert run_tier("new", "--list") == (0, "test_sample.py\n")
+    status, output = run_tier("new", "-p", "tests.tiers.plugin", "--stop-after=1e-9")
+    assert status == 1
+    assert "\n  tools/test only test_sample.py::test_once\nFAILED: 2 skipped, 1 passed, 1 failed" in output

@@ -14,16 +14,21 @@ from collections.abc import Sequence
 from contextlib import nullcontext, suppress
 from pathlib import Path
 
+from bench.harness.busy import busy_core
 from tests.support.sources import ROOT, repository_files
 from tests.tiers import plans
 from tests.tiers.budgets import BUDGETS, calibrated_total_s, excesses
 from tests.tiers.calibration import Calibration
+from tests.tiers.costs import record_costs
 from tests.tiers.results import Finished
 from tests.tiers.resuming import fingerprint, with_earlier_failure
+from tests.tiers.rotation import SLICES
 from tests.tiers.running import run_stages
-from tests.tiers.summary import has_passed, summary, verdict, was_interrupted
+from tests.tiers.selecting import select_new, select_rotating
+from tests.tiers.summary import has_passed, repeating_commands, summary, verdict, was_interrupted
 
 INTERRUPTED_RUNS = ROOT / "build" / "test-full"
+CHOSEN_BY_COMMIT = ("rotation", "new")
 
 
 def _minutes(text: str) -> float:
@@ -35,13 +40,24 @@ def _minutes(text: str) -> float:
 
 def _parse_arguments() -> tuple[argparse.Namespace, list[str]]:
     parser = argparse.ArgumentParser(prog="tools/test", description=__doc__, allow_abbrev=False)
-    parser.add_argument("tier", choices=("standard", "extended", "full", "soak"))
+    parser.add_argument("tier", choices=("standard", "extended", *CHOSEN_BY_COMMIT, "full", "soak"))
     parser.add_argument("--budget", metavar="MINUTES", type=_minutes, default=240, help="the time for a soak (240)")
     parser.add_argument(
         "--enforce-cpu", action="store_true", help="fail if the tier exceeds its CPU budget, as CI does"
     )
     parser.add_argument("--restart", action="store_true", help="do not resume an interrupted run of the full tier")
+    slices = (*map(str, range(1, SLICES + 1)), "all")
+    parser.add_argument("--slice", choices=slices, metavar="K", help=f"run only this slice: 1 to {SLICES}, or all")
+    parser.add_argument("--since", metavar="COMMIT", default="", help="count changes and new tests from this commit")
+    parser.add_argument("--list", action="store_true", help="print the rotating or new tests, and run none")
+    parser.add_argument("--record-costs", action="store_true", help="balance the slices by this run, if it passes")
     options, arguments = parser.parse_known_args()
+    if options.slice and options.tier != "rotation":
+        parser.error("only the rotation has slices")
+    if (options.since or options.list) and options.tier not in CHOSEN_BY_COMMIT:
+        parser.error(f"only the tiers {' and '.join(CHOSEN_BY_COMMIT)} take --since and --list")
+    if options.record_costs and (options.slice != "all" or arguments):
+        parser.error("--record-costs needs --slice all, and no arguments for pytest")
     if options.enforce_cpu and options.tier not in BUDGETS:
         parser.error(f"only the tiers {' and '.join(BUDGETS)} have a CPU budget")
     return options, arguments
@@ -80,7 +96,12 @@ def _run_resumably(stages: Sequence[plans.Stage], arguments: Sequence[str], *, r
         return finished
 
 
-def _run_tier(options: argparse.Namespace, arguments: Sequence[str]) -> list[Finished]:
+def _run_tier(options: argparse.Namespace, tests: Sequence[str], arguments: Sequence[str]) -> list[Finished]:
+    if options.tier == "rotation":
+        return _run_once(plans.rotation(tests), arguments)
+    if options.tier == "new":
+        with busy_core():
+            return _run_once(plans.repetitions(tests), arguments)
     if options.tier == "full":
         return _run_resumably(plans.full(), arguments, restart=options.restart)
     if options.tier == "soak":
@@ -100,17 +121,27 @@ def _check_budget(tier: str, finished: Sequence[Finished], slowness: float) -> b
 
 def main() -> int:
     options, arguments = _parse_arguments()
-    if options.tier in ("full", "soak"):
+    tests = []
+    if options.tier in CHOSEN_BY_COMMIT:
+        tests = select_new(options.since) if options.tier == "new" else select_rotating(options.slice, options.since)
+        if options.list or not tests:
+            print("\n".join(tests) or "This tier has nothing to do for this commit.")
+            return 0
+    if options.tier in ("rotation", "full", "soak"):
         _provide_seaweed()
     for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
         if number != signal.SIGHUP or signal.getsignal(number) != signal.SIG_IGN:  # as under nohup
             signal.signal(number, signal.default_int_handler)
     began = time.monotonic()
     with Calibration() if options.enforce_cpu else nullcontext() as calibration:
-        finished = _run_tier(options, arguments)
+        finished = _run_tier(options, tests, arguments)
     print("\n== summary", *summary(finished), sep="\n")
+    if tests and (commands := list(repeating_commands(finished))):
+        print("To repeat a failed test:", *commands, sep="\n  ")
     is_within_budget = calibration is None or _check_budget(options.tier, finished, calibration.slowness)
     passed = has_passed(finished) and is_within_budget
+    if passed and options.record_costs:
+        record_costs(result for stage in finished for result in stage.results)
     print(verdict(finished, time.monotonic() - began, passed=passed))
     return 0 if passed else 1
 

@@ -2,18 +2,23 @@
 
 import os
 import sys
+from collections.abc import Sequence
 from typing import NamedTuple
 
 CORES = min(8, len(os.sched_getaffinity(0)) if hasattr(os, "sched_getaffinity") else os.cpu_count() or 1)
 PYTEST = (sys.executable, "-m", "pytest")
+FEW_EXAMPLES = "--hypothesis-profile=quick"
 COMPUTING = ("tests/simulation", "tests/property", "tests/tidy")
 """These suites never depend on real time, so they can take whatever CPU the others leave."""
 INDEPENDENT = (*COMPUTING, "tests/unit")
 """The tests of these suites run in any order and process."""
 CLUSTERS = ("tests/chaos", "tests/released", "tests/integration", "tests/conformance")
+REAL_TIME = (*CLUSTERS, "tests/unit")
 BY_TEST = (f"-n{CORES}", "--dist=worksteal")
 BY_FILE = (f"-n{CORES // 2 + 2}", "--dist=loadfile", "--no-loadscope-reorder")
 """A file stays in one process, so that its tests can share a cluster. They often wait, so two cores take three."""
+ROUNDS, ROUND_S = 2, 15
+"""How often new tests are repeated, and for how long a round starts further ones."""
 
 
 class Stage(NamedTuple):
@@ -27,11 +32,27 @@ class Stage(NamedTuple):
 
 
 def standard() -> list[Stage]:
-    return _stages(CLUSTERS, "-m", "not extended and not slow", "--hypothesis-profile=quick")
+    return _stages(CLUSTERS, "-m", "not extended and not slow", FEW_EXAMPLES)
 
 
 def extended() -> list[Stage]:
-    return _stages(CLUSTERS, "-m", "extended and not slow", "--hypothesis-profile=quick")
+    return _stages(CLUSTERS, "-m", "extended and not slow", FEW_EXAMPLES)
+
+
+def rotation(tests: Sequence[str]) -> list[Stage]:
+    """Slow tests start many processes, so each core takes only one of them."""
+    pytest = (*PYTEST, FEW_EXAMPLES)
+    stages = []
+    if computing := [test for test in tests if test.startswith(COMPUTING)]:
+        stages.append(Stage("simulation, property and tidy", (*pytest, *computing, *BY_TEST), background=True))
+    if others := [test for test in tests if test.startswith(REAL_TIME)]:
+        stages.append(Stage("clusters and unit", (*pytest, *others, *BY_FILE, f"-n{CORES}"), favoured=True))
+    return stages
+
+
+def repetitions(tests: Sequence[str]) -> list[Stage]:
+    command = (*PYTEST, *tests, FEW_EXAMPLES, f"--stop-after={ROUND_S}")
+    return [Stage(f"round {number + 1} beside a busy core", command) for number in range(ROUNDS)]
 
 
 def full() -> list[Stage]:
@@ -47,7 +68,7 @@ def soak(now: float, minutes: float) -> list[Stage]:
 
     sweep = "tests/simulation/test_sweep.py"
     return [
-        Stage("endurance", (*until(0.55), *CLUSTERS, "tests/unit")),
+        Stage("endurance", (*until(0.55), *REAL_TIME)),
         Stage("fixed seeds", (*until(0.8), *COMPUTING, f"--deselect={sweep}", *BY_TEST)),
         Stage("fresh seeds", (*until(1), sweep)),
     ]

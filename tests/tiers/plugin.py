@@ -1,4 +1,4 @@
-"""The pytest side of the tiers: selects the tests that are due, keeps a soak's deadline, and records results."""
+"""The pytest side of the tiers: selects the tests that are due, keeps time limits, and records results."""
 
 import time
 from pathlib import Path
@@ -6,6 +6,7 @@ from random import Random
 
 import pytest
 
+from tests.tiers.catalog import write_catalog
 from tests.tiers.plans import COMPUTING
 from tests.tiers.recording import CpuMeter, Recorder
 from tests.tiers.results import read_results
@@ -13,13 +14,16 @@ from tests.tiers.resuming import finished_tests
 
 COMPUTING_TIMEOUT_S = 1800
 """Background tests can wait long for a core. The simulation detects its deadlocks itself."""
+_FIRST_TEST_AT = pytest.StashKey[float]()
 
 
 def pytest_addoption(parser):
     parser.addoption("--record-seeds", action="store_true", help="save the seed that finds each simulated mutant")
     parser.addoption("--results", metavar="FILE", help="append each test's outcome, duration and CPU time as JSON")
+    parser.addoption("--catalog", metavar="FILE", help="write each collected test and its tier as JSON")
     parser.addoption("--resume", metavar="COUNT", type=int, help="leave out what the first COUNT results have finished")
     parser.addoption("--deadline", metavar="EPOCH_SECONDS", type=float, help="skip the tests that would end later")
+    parser.addoption("--stop-after", metavar="SECONDS", type=float, help="skip the tests that would start later")
 
 
 def pytest_configure(config):
@@ -32,6 +36,8 @@ def pytest_configure(config):
 
 @pytest.hookimpl(trylast=True)
 def pytest_collection_modifyitems(config, items):
+    if config.option.catalog:
+        write_catalog(Path(config.option.catalog), items)
     if "soak" not in config.option.markexpr:
         _deselect(config, items, {item.nodeid for item in items if item.get_closest_marker("soak")})
     if config.option.resume:  # a worker that replaces a crashed one finds more results, but must select the same tests
@@ -51,6 +57,10 @@ def _deselect(config, items, tests):
 
 @pytest.hookimpl(tryfirst=True)
 def pytest_runtest_setup(item):
+    if limit_s := item.config.option.stop_after:
+        now = time.monotonic()
+        if now - item.config.stash.setdefault(_FIRST_TEST_AT, now) > limit_s:
+            pytest.skip("beyond the time limit; --stop-after=0 lifts it")
     if deadline := item.config.option.deadline:
         minutes = max((marker.kwargs.get("minutes", 0) for marker in item.iter_markers("soak")), default=0)
         if time.time() + 60 * minutes > deadline:

@@ -1,5 +1,6 @@
 """Turns the results of all stages into one verdict."""
 
+import shlex
 from collections import Counter
 from collections.abc import Iterator, Sequence
 
@@ -12,9 +13,9 @@ FILES_SHOWN = 10
 
 
 def _latest(stages: Sequence[Finished]) -> list[Result]:
-    """Return the last result of each test. A resumed stage also has those from before its interruption."""
-    by_test = {result.test: result for stage in stages for result in stage.results if result.test != COLLECTION}
-    return list(by_test.values())
+    """Return the last result of each test in each stage. A resumed stage also has earlier ones."""
+    by_test = {(stage.name, result.test): result for stage in stages for result in stage.results}
+    return [result for result in by_test.values() if result.test != COLLECTION]
 
 
 def has_passed(stages: Sequence[Finished]) -> bool:
@@ -40,6 +41,12 @@ def summary(stages: Sequence[Finished]) -> Iterator[str]:
         yield from sorted({f"  {result.file}" for result in skipped if result.skip_reason == reason})
     for stage in stages:
         yield from _failures(stage)
+
+
+def repeating_commands(stages: Sequence[Finished]) -> Iterator[str]:
+    """Yield a shell command for each failed test, which runs it as CI does."""
+    for test in sorted({result.test for result in _latest(stages) if result.has_failed}):
+        yield f"tools/test only {shlex.quote(test)}"
 
 
 def verdict(stages: Sequence[Finished], seconds: float, *, passed: bool) -> str:

@@ -7,8 +7,8 @@ import os
 
 import pytest
 
-from bench.harness.busy import busy_core
 from bench.harness import load
+from bench.harness.busy import busy_core
 from bench.harness.calls import call, prepare
 from bench.harness.requests import Requests, key_of
 from bench.harness.server import impairments, running_cluster
