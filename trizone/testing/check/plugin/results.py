@@ -9,6 +9,7 @@ A result is flattened to `Values`, texts by path such as {"result.items.*.id": "
 from __future__ import annotations
 
 import dis
+import gc
 import sys
 from collections import deque
 from collections.abc import Callable, Iterator
@@ -31,6 +32,9 @@ _OPAQUE_PACKAGES: Final = ("aioboto3", "aiobotocore", "boto3", "botocore", "logg
 """Their objects change with every request, and carry no result."""
 _RETURNS: Final = ("RETURN_VALUE", "RETURN_CONST")
 _SUSPENSIONS: Final = ("YIELD_VALUE", "RESUME")
+_COLLECTOR_CAN_CRASH: Final = (3, 11) <= sys.version_info < (3, 11, 3)
+"""Under a profiler's hook, these versions' garbage collector visits freed values on a running generator's stack
+(CPython's gh-101975)."""
 
 
 class WatchedReply(dict[str, Any]):
@@ -74,12 +78,16 @@ class ReturnWatch:
         self.after_return: dict[FrameType, Callable[[], object]] = {}
         """Called once the frame has returned without an error."""
         self._running: set[FrameType] = set()
+        self._has_paused_collector = False
 
     def watch(self, frames: list[FrameType]) -> None:
         """Note these frames, and watch the calling thread until all have ended. That slows the thread down."""
         for frame in frames:
             if self.endings.setdefault(frame, None) is None:
                 self._running.add(frame)
+        if _COLLECTOR_CAN_CRASH and gc.isenabled():
+            gc.disable()
+            self._has_paused_collector = True
         if sys.getprofile() is None:
             sys.setprofile(self._on_event)
 
@@ -88,6 +96,8 @@ class ReturnWatch:
         self.endings = {}
         self.after_return = {}
         self._running = set()
+        if self._has_paused_collector:
+            gc.enable()
 
     def _on_event(self, frame: FrameType, event: str, value: object) -> None:
         """Record the end of a watched frame. The profiler reports an exception or a suspension as a "return" too."""
