@@ -8,6 +8,9 @@ from random import Random
 import pytest
 
 from tests.property.worlds.balancing import GB, ON_DISK, Volume, World
+from tests.support.mutants.patches import replaced
+from tests.support.mutants.registry import Mutants
+from tests.support.mutants.suites import MutantTests
 from tests.support.tiers import tiered
 from trizone.autoadmin.plans import balance, disks, view
 from trizone.autoadmin.plans.room import sparing
@@ -88,21 +91,30 @@ def test_sizes_that_jitter(seed):
     jitter_moves_nothing(seed)
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize(
-    ("module", "name", "wrong", "check"),
-    [
-        (balance._Zone, "_for_bytes", lambda _: [], bytes_level_out),
-        (balance._Zone, "_exchange", lambda _: [], lambda _: test_two_replicas_change_places_if_each_is_too_large()),
-        (balance, "NEGLIGIBLE", 50, bytes_level_out),
-        (view, "SHRUNK", 1, jitter_moves_nothing),
-        (disks.Disks, "allows", lambda *_: True, disks_come_to_rest),
-    ],
+MUTANTS = Mutants(lambda seed, check: check(seed), seeds=range(SEEDS))
+MUTANTS.add(
+    "bytes are not levelled", bytes_level_out, "in bytes_level_out", replaced(balance._Zone, "_for_bytes", lambda _: [])
 )
-def test_a_wrong_rule_is_found(module, name, wrong, check, monkeypatch):
-    monkeypatch.setattr(module, name, wrong)
-    with pytest.raises(AssertionError):
-        list(map(check, range(SEEDS)))
+MUTANTS.add(
+    "replicas never change places",
+    lambda _: test_two_replicas_change_places_if_each_is_too_large(),
+    "assert loads",
+    replaced(balance._Zone, "_exchange", lambda _: []),
+)
+MUTANTS.add(
+    "large differences are neglected", bytes_level_out, "in bytes_level_out", replaced(balance, "NEGLIGIBLE", 50)
+)
+MUTANTS.add("every change of size counts", jitter_moves_nothing, "in jitter_moves_nothing", replaced(view, "SHRUNK", 1))
+MUTANTS.add(
+    "a full disk takes replicas",
+    disks_come_to_rest,
+    "the moves do not stop",
+    replaced(disks.Disks, "allows", lambda *_: True),
+)
+
+
+class TestMutants(MutantTests):
+    mutants = MUTANTS
 
 
 def at_rest(sizes, count, joining=0, **volumes):

@@ -7,6 +7,9 @@ from random import Random
 import pytest
 
 from tests.property.worlds.healing import World
+from tests.support.mutants.patches import replaced
+from tests.support.mutants.registry import Mutants
+from tests.support.mutants.suites import MutantTests
 from tests.support.tiers import tiered
 from trizone.autoadmin.plans import balance, orders, situation
 from trizone.autoadmin.plans.balance import differs
@@ -16,7 +19,6 @@ from trizone.autoadmin.plans.view import LeaderSeen, View
 from trizone.cluster.catalog.topology import MembershipChange, Partition, Topology
 
 SEEDS = 16
-MUTANT_SEEDS = 12
 REPLACE_AFTER = 20.0
 SETTLED = 40
 """Seconds in which leaders come to rest once replicas have."""
@@ -153,25 +155,41 @@ def _lost_at_once(topology: Topology, seen: View, now: float, _: float) -> Healt
     return health(topology, seen, now, 0.0)
 
 
-MUTANTS = {
-    "what is to leave is dropped although it votes": (orders, "_released", _released_as_planned),
-    "the lost replica is given up for a log replica": (orders, "_released", _released_early),
-    "a second replica comes to a node": (situation, "_nodes_of", lambda _: set()),
-    "a node that is silent is lost at once": (situation, "health", _lost_at_once),
-    "a full replica follows the log replica at once": (situation.Situation, "awaits_return", lambda *_: False),
-    "the smallest difference is levelled": (balance, "differs", lambda more, fewer: more > fewer),
-}
+MUTANTS = Mutants(lambda seed, _: check_convergence(seed), seeds=range(12))
+MUTANTS.add(
+    "what is to leave is dropped although it votes",
+    None,
+    "in _check_released: .*replica not in",
+    replaced(orders, "_released", _released_as_planned),
+)
+MUTANTS.add(
+    "the lost replica is given up for a log replica",
+    None,
+    "in _check_released: .*full",
+    replaced(orders, "_released", _released_early),
+)
+MUTANTS.add(
+    "a second replica comes to a node",
+    None,
+    "in _check_added: .*step.node",
+    replaced(situation, "_nodes_of", lambda _: set()),
+)
+MUTANTS.add(
+    "a node that is silent is lost at once", None, "in _check_early", replaced(situation, "health", _lost_at_once)
+)
+MUTANTS.add(
+    "a full replica follows the log replica at once",
+    None,
+    "in _check_added: .*_may_be_lost",
+    replaced(situation.Situation, "awaits_return", lambda *_: False),
+)
+MUTANTS.add(
+    "the smallest difference is levelled",
+    None,
+    "not reached in",
+    replaced(balance, "differs", lambda more, fewer: more > fewer),
+)
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize("mutant", MUTANTS)
-def test_the_checks_detect_a_bug_patched_into_the_planner(mutant: str, monkeypatch: pytest.MonkeyPatch) -> None:
-    module, name, wrong = MUTANTS[mutant]
-    monkeypatch.setattr(module, name, wrong)
-    with pytest.raises(AssertionError):
-        _check_all_seeds()
-
-
-def _check_all_seeds() -> None:
-    for seed in range(MUTANT_SEEDS):
-        check_convergence(seed)
+class TestMutants(MutantTests):
+    mutants = MUTANTS

@@ -17,9 +17,3 @@ def tiered(quick=(), *, extended=(), slow=(), soak=()):
 def examples(count, **more):
     """Return Hypothesis settings for `count` examples, of which CI tries a quarter."""
     return settings(max_examples=count * settings().max_examples // 100, **more)
-
-
-def distinct(plans):
-    """Return the first name of each different plan, so that a plan that mutants share runs once."""
-    values = list(plans.values())
-    return [name for place, name in enumerate(plans) if values.index(plans[name]) == place]

@@ -1,13 +1,13 @@
 """What is cached and for how long, as docs/using/dax.md says, and the mutants that these checks find."""
 
 import asyncio
-import inspect
-import sys
-import textwrap
 
 import pytest
 
 from tests.integration.cache.client import IF_NEW, STRONG, CallError, table_request
+from tests.support.mutants.observing import observing
+from tests.support.mutants.patches import edited, nothing_async, replaced
+from tests.support.mutants.registry import Mutants
 from tests.support.waiting import eventually_async
 from trizone.cache import backend, cache, locks, name_lists, reads, store, writes
 from trizone.cache.wire import cbor, results
@@ -333,17 +333,49 @@ async def test_a_slow_description_serves_those_who_waited_for_it(world):
 # --- mutants ---
 
 
-def rewritten(owner, name, old, new):
-    def mutate(monkeypatch):
-        source, defined = textwrap.dedent(inspect.getsource(getattr(owner, name))), {}
-        assert source.count(old) == 1
-        exec(source.replace(old, new), vars(sys.modules[owner.__module__]), defined)
-        monkeypatch.setattr(owner, name, defined[name])
+EARLY = "self._parts.store.put(target.row, await self._parts.entry(target.table, _put(request)), 0); response ="
+INVALIDATE = "[self._parts.store.put(k, None, 0) for k in list(self._parts.store._entries) if k[1][:1] == b'q']"
+MUTANTS = Mutants()
+MUTANTS.add(
+    "cache before the write succeeds",
+    test_a_failed_write_caches_nothing,
+    "dax.get.* == OLD",
+    edited(writes.Writes, "single", "response =", EARLY),
+)
+MUTANTS.add(
+    "invalidate queries",
+    test_no_write_invalidates_a_query,
+    "dax.query.*OLD",
+    edited(writes.Writes, "single", "response =", f"{INVALIDATE}; response ="),
+)
+MUTANTS.add(
+    "cache strong reads",
+    test_strong_reads_neither_use_nor_fill_the_caches,
+    "dax.scan.*NEW",
+    edited(reads.Reads, "_read", 'request.get("ConsistentRead")', "False"),
+)
+MUTANTS.add(
+    "skip negative entries",
+    test_missing_items_and_empty_results_are_cached,
+    r"== \[None",
+    edited(reads.Reads, "single", "ticket, entry, ", "ticket, None if entry.reply == _NO_ITEM else entry, "),
+)
+MUTANTS.add(
+    "keep an overlapped fill",
+    test_a_slow_miss_does_not_overwrite_a_newer_write,
+    "dax.get.* == expected",
+    edited(store.CacheStore, "put", "self._fills.pop(key, None)", "pass"),
+)
+MUTANTS.add(
+    "skip authorization on hits",
+    test_hits_need_a_valid_signature,
+    "query_hits == 0",
+    edited(cache.DaxCache, "hit", " or not session.may(call.operation)", ""),
+)
 
-    return mutate
 
-
-def number_lists_in_memory(monkeypatch):
+@MUTANTS.register(test_ids_of_lists_mean_the_same_after_a_restart, "GetItem.*price")
+def number_lists_in_memory():
     known = []
 
     def number(names):
@@ -353,48 +385,19 @@ def number_lists_in_memory(monkeypatch):
     async def names(_, list_id):
         return known[list_id - 2]
 
-    monkeypatch.setattr(name_lists.NameLists, "__init__", lambda *_: known.clear())
-    monkeypatch.setattr(name_lists.NameLists, "keep", lambda *_: asyncio.sleep(0))
-    monkeypatch.setattr(name_lists.NameLists, "names", names)
-    for module in (cache, results):
-        monkeypatch.setattr(module, "list_id", number)
+    with (
+        replaced(name_lists.NameLists, "__init__", lambda *_: known.clear()),
+        replaced(name_lists.NameLists, "keep", nothing_async),
+        replaced(name_lists.NameLists, "names", names),
+        replaced(cache, "list_id", number),
+        replaced(results, "list_id", number),
+    ):
+        yield
 
 
-EARLY = "self._parts.store.put(target.row, await self._parts.entry(target.table, _put(request)), 0); response ="
-INVALIDATE = "[self._parts.store.put(k, None, 0) for k in list(self._parts.store._entries) if k[1][:1] == b'q']"
-MUTANTS = {
-    "cache before the write succeeds": (
-        rewritten(writes.Writes, "single", "response =", EARLY),
-        test_a_failed_write_caches_nothing,
-    ),
-    "invalidate queries": (
-        rewritten(writes.Writes, "single", "response =", f"{INVALIDATE}; response ="),
-        test_no_write_invalidates_a_query,
-    ),
-    "cache strong reads": (
-        rewritten(reads.Reads, "_read", 'request.get("ConsistentRead")', "False"),
-        test_strong_reads_neither_use_nor_fill_the_caches,
-    ),
-    "skip negative entries": (
-        rewritten(reads.Reads, "single", "ticket, entry, ", "ticket, None if entry.reply == _NO_ITEM else entry, "),
-        test_missing_items_and_empty_results_are_cached,
-    ),
-    "keep an overlapped fill": (
-        rewritten(store.CacheStore, "put", "self._fills.pop(key, None)", "pass"),
-        test_a_slow_miss_does_not_overwrite_a_newer_write,
-    ),
-    "number lists in memory": (number_lists_in_memory, test_ids_of_lists_mean_the_same_after_a_restart),
-    "skip authorization on hits": (
-        rewritten(cache.DaxCache, "hit", " or not session.may(call.operation)", ""),
-        test_hits_need_a_valid_signature,
-    ),
-}
-
-
-@pytest.mark.parametrize("name", MUTANTS)
-async def test_a_check_finds_the_mutant(world, monkeypatch, name):
-    mutate, check = MUTANTS[name]
-    mutate(monkeypatch)
-    await world.restart()
-    with pytest.raises(AssertionError):
-        await check(world)
+@pytest.mark.parametrize("mutant", list(MUTANTS), ids=lambda mutant: mutant.name)
+async def test_the_mutant_shows_its_symptom(world, mutant):
+    with mutant.applied(), observing() as seen:
+        await world.restart()
+        await mutant.plan(world)
+    assert mutant.shows_in(seen), seen.findings

@@ -1,17 +1,17 @@
 """Tests that the simulation in `worlds.replication` detects bugs in replication.
 
-Each *mutant* is a function that patches one bug in. It may also select the faults that expose the bug. A check that no
+Each mutant patches one bug in. Its plan may select the faults that expose the bug. A check that no
 mutant can fail proves nothing, so add a mutant here with every new rule.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable
 from typing import Any
 
-import pytest
-
-from tests.property.worlds.replication import ViolationError, World, storm
+from tests.property.worlds.replication import World, storm, world_with
+from tests.support.mutants.patches import replaced
+from tests.support.mutants.registry import Mutants
+from tests.support.mutants.suites import MutantTests
 from trizone.replication import transitions
 from trizone.replication.effects import Effects, EffectsBuilder
 from trizone.replication.election import Ballot
@@ -25,33 +25,35 @@ from trizone.replication.replica import Replica
 from trizone.replication.snapshots import SnapshotRules
 from trizone.replication.timing import Timing
 
-SEEDS = 40
-Mutant = Callable[[pytest.MonkeyPatch, World], None]
+MUTANTS = Mutants(lambda seed, prepare: storm(seed, 3, prepare), seeds=range(40))
 
 
-def skips_the_lease_wait(patch: pytest.MonkeyPatch, world: World) -> None:
+@MUTANTS.register(world_with(faults=("rumour",)), "may read")
+def skips_the_lease_wait():
     """Let a new leader serve at once, ignoring the leases that the votes report."""
-    world.faults = ("rumour",)
-    patch.setattr("trizone.replication.elections.serve_from", lambda _timing, _left, now: now)
+    with replaced("trizone.replication.elections", "serve_from", lambda _timing, _left, now: now):
+        yield
 
 
-def believes_the_vote_that_asks_for_least(patch: pytest.MonkeyPatch, world: World) -> None:
+@MUTANTS.register(world_with(faults=("rumour",)), "may read")
+def believes_the_vote_that_asks_for_least():
     """Let a new leader serve once the old lease has expired on one voter, instead of on a majority."""
-    world.faults = ("rumour",)
-    patch.setattr(Ballot, "serve_from", lambda self, _membership: min(self.granted.values()))
+    with replaced(Ballot, "serve_from", lambda self, _membership: min(self.granted.values())):
+        yield
 
 
-def keeps_reading_after_an_order(patch: pytest.MonkeyPatch, world: World) -> None:
+@MUTANTS.register(world_with(faults=("hand over",)), "may read")
+def keeps_reading_after_an_order():
     """Let a leader serve reads after it has ordered a hand-over."""
-    world.faults = ("hand over",)
-    patch.setattr(
+    with replaced(
         Leadership, "serves", lambda self, applied: self.old_leases_expired and applied >= self.first_of_epoch
-    )
+    ):
+        yield
 
 
-def counts_the_lease_from_the_answer(patch: pytest.MonkeyPatch, world: World) -> None:
+@MUTANTS.register(world_with(faults=("freeze",)), "may read")
+def counts_the_lease_from_the_answer():
     """Start the lease when a heartbeat's reply arrives, instead of when the heartbeat was sent."""
-    world.faults = ("freeze",)
     original = LeaderBeats.answered
 
     def answered(self: LeaderBeats, reply: BeatReply, now: float) -> tuple[int, ...]:
@@ -60,42 +62,43 @@ def counts_the_lease_from_the_answer(patch: pytest.MonkeyPatch, world: World) ->
             self._answered_sent_at = now
         return refused
 
-    patch.setattr(LeaderBeats, "answered", answered)
+    with replaced(LeaderBeats, "answered", answered):
+        yield
 
 
-def answers_for_a_leader_it_left(patch: pytest.MonkeyPatch, world: World) -> None:
+@MUTANTS.register(world_with(faults=("rumour",)), "may read")
+def answers_for_a_leader_it_left():
     """Let a voter keep confirming the heartbeats of its former leader."""
-    world.faults = ("rumour",)
-    patch.setattr(FollowerBeats, "left", lambda _self, _partition: None)
+    with replaced(FollowerBeats, "left", lambda _self, _partition: None):
+        yield
 
 
-def forgets_its_promise_over_a_restart(_: pytest.MonkeyPatch, world: World) -> None:
-    """Let a restarted voter report that no lease is running."""
-    world.faults = ("rumour",)
-    world.restart_error = -1000.0
+# These two bugs are in the code around the core, which the world provides.
+MUTANTS.add("forgets its promise over a restart", world_with(faults=("rumour",), restart_error=-1000.0), "may read")
+MUTANTS.add("acknowledges before the flush", world_with(acknowledge_early=True), "is committed and on the disks of")
 
 
-def acknowledges_before_the_flush(_: pytest.MonkeyPatch, world: World) -> None:
-    """Send votes and acknowledgements before they are durable."""
-    world.acknowledge_early = True
-
-
-def votes_for_any_log(patch: pytest.MonkeyPatch, _: World) -> None:
+@MUTANTS.register(world_with(), "lacks committed entries")
+def votes_for_any_log():
     """Grant votes without comparing logs."""
 
     def up_to_date(_self: Elections, _request: VoteRequest) -> bool:
         return True
 
-    patch.setattr(Elections, "_is_up_to_date", up_to_date)
+    with replaced(Elections, "_is_up_to_date", up_to_date):
+        yield
 
 
-def counts_its_own_unflushed_log(patch: pytest.MonkeyPatch, _: World) -> None:
+@MUTANTS.register(world_with(), "is committed and on the disks of")
+def counts_its_own_unflushed_log():
     """Count the leader's unflushed entries towards the quorum."""
     original = Leadership.replicated
-    patch.setattr(Leadership, "replicated", lambda self, _durable: original(self, self._log.last_position))
+    with replaced(Leadership, "replicated", lambda self, _durable: original(self, self._log.last_position)):
+        yield
 
 
-def applies_before_the_flush(patch: pytest.MonkeyPatch, _: World) -> None:
+@MUTANTS.register(world_with(), "applied what its disk does not hold")
+def applies_before_the_flush():
     """Apply committed entries before they are durable in the replica's own log."""
 
     def done(self: Replica, duties: EffectsBuilder) -> Effects:
@@ -106,30 +109,37 @@ def applies_before_the_flush(patch: pytest.MonkeyPatch, _: World) -> None:
         return effects
 
     original: Any = transitions.finish
-    patch.setattr(transitions, "finish", done)
+    with replaced(transitions, "finish", done):
+        yield
 
 
-def believes_a_commit_beyond_what_matches(patch: pytest.MonkeyPatch, _: World) -> None:
+@MUTANTS.register(world_with(), "has another committed log")
+def believes_a_commit_beyond_what_matches():
     """Let a follower commit entries that it has not matched with the leader's."""
 
     def hear(self: Replica, position: int) -> None:
         transitions.commit_to(self, min(position, self.last_position))
 
-    patch.setattr(transitions, "adopt_commit", hear)
+    with replaced(transitions, "adopt_commit", hear):
+        yield
 
 
-def ignores_drift(patch: pytest.MonkeyPatch, world: World) -> None:
-    """Run every clock 20% fast or slow, and remove the margin for drift."""
+def _with_drifting_clocks(world: World) -> None:
     world.faults = ("rumour",)
-    patch.setattr(Timing, "drift_margin", property(lambda _: 0.0))
     for node in world.nodes.values():
         node.rate = world.random.choice((0.8, 1.2))
 
 
-def campaigns_without_its_state(patch: pytest.MonkeyPatch, world: World) -> None:
+@MUTANTS.register(_with_drifting_clocks, "may read")
+def ignores_drift():
+    """Run every clock 20% fast or slow, and remove the margin for drift."""
+    with replaced(Timing, "drift_margin", property(lambda _: 0.0)):
+        yield
+
+
+@MUTANTS.register(world_with(trims=True, faults=("machine",)), "leads without its state")
+def campaigns_without_its_state():
     """Let a replica campaign although it has lost its applied state."""
-    world.trims = True
-    world.faults = ("machine",)
 
     def ask_around(self: Elections, now: float, duties: EffectsBuilder) -> None:
         missing = self._state.snapshot_need
@@ -138,13 +148,13 @@ def campaigns_without_its_state(patch: pytest.MonkeyPatch, world: World) -> None
         self._state.snapshot_need = missing
 
     original: Any = Elections.start_pre_vote
-    patch.setattr(Elections, "start_pre_vote", ask_around)
+    with replaced(Elections, "start_pre_vote", ask_around):
+        yield
 
 
-def keeps_a_log_that_parted_from_the_snapshot(patch: pytest.MonkeyPatch, world: World) -> None:
+@MUTANTS.register(world_with(trims=True, faults=("isolate", "crash")), "has another committed log")
+def keeps_a_log_that_parted_from_the_snapshot():
     """Keep a follower's entries after an installed snapshot, even if its log conflicts with the snapshot."""
-    world.trims = True
-    world.faults = ("isolate", "crash")
 
     def install(self: SnapshotRules, position: int, epoch: int, membership: Membership) -> Effects:
         if position <= self._state.last_position:
@@ -153,34 +163,9 @@ def keeps_a_log_that_parted_from_the_snapshot(patch: pytest.MonkeyPatch, world: 
         return effects
 
     original: Any = SnapshotRules.install
-    patch.setattr(SnapshotRules, "install", install)
+    with replaced(SnapshotRules, "install", install):
+        yield
 
 
-MUTANTS: list[Mutant] = [
-    skips_the_lease_wait,
-    keeps_reading_after_an_order,
-    counts_the_lease_from_the_answer,
-    answers_for_a_leader_it_left,
-    forgets_its_promise_over_a_restart,
-    acknowledges_before_the_flush,
-    votes_for_any_log,
-    counts_its_own_unflushed_log,
-    applies_before_the_flush,
-    believes_a_commit_beyond_what_matches,
-    ignores_drift,
-    campaigns_without_its_state,
-    keeps_a_log_that_parted_from_the_snapshot,
-]
-
-
-@pytest.mark.slow
-@pytest.mark.parametrize("mutant", MUTANTS, ids=lambda mutant: mutant.__name__)
-def test_the_simulation_detects_the_mutant(mutant: Mutant, monkeypatch: pytest.MonkeyPatch) -> None:
-    """At least one seed must fail a check of the simulation, or an assertion in the product."""
-    for seed in range(SEEDS):
-        try:
-            storm(seed, 3, lambda world: mutant(monkeypatch, world))
-        except (ViolationError, AssertionError) as error:
-            print(seed, error)
-            return
-    pytest.fail(f"{mutant.__name__} went unnoticed in {SEEDS} histories")
+class TestMutants(MutantTests):
+    mutants = MUTANTS

@@ -1,21 +1,25 @@
 """Real LMDB files return to their checkpoints after power cuts that drop and reorder unsynced sectors."""
 
 import errno
+import tempfile
 from contextlib import ExitStack, closing, nullcontext, suppress
 from itertools import product
+from pathlib import Path
 from random import Random
 from unittest.mock import patch
 
 import pytest
 
+from tests.support.mutants.patches import replaced
+from tests.support.mutants.registry import Mutants
+from tests.support.mutants.suites import MutantTests
 from tests.support.power_cuts import PowerCutDisk
-from trizone.dynamo.codec import CorruptItem
 from trizone.storagenode.storage import layout, lmdb_environment
 from trizone.storagenode.storage.checkpoints import keeping, record
 from trizone.storagenode.storage.checkpoints.keeping import Checkpoints
 from trizone.storagenode.storage.integrity.verified_reads import rows_from
 from trizone.storagenode.storage.lmdb_stores import LmdbStores
-from trizone.storagenode.storage.store import Applied, StoreError, StoreFull, WriteBatch
+from trizone.storagenode.storage.store import Applied, StoreFull, WriteBatch
 
 IDS = (1, 1)
 STEPS = ("take", "revoke", "resize", "compact", "kill")
@@ -232,32 +236,44 @@ class _NoPin:
         pass
 
 
-def _resume_without_sync(self, resume=Checkpoints.resume, write=keeping.write_record):
-    with patch.object(keeping, "write_record", lambda *given: given[2] and write(*given)):
-        resume(self)
+def _run_all(seed, _):
+    with tempfile.TemporaryDirectory() as folder:
+        die_everywhere(Path(folder, "each"), seed)
+        Machine(Path(folder, "random"), seed).run(200)
 
 
-MUTANTS = {
-    "no pin": (lmdb_environment.Environment, "_pin", lambda self: _NoPin(self._begin())),
-    "the old pin ends before the new record": (Checkpoints, "begin", _ended_early(Checkpoints.begin)),
-    "no sync of the file": (Checkpoints, "_sync_file", lambda _: None),
-    "no sync of the names": (Checkpoints, "sync_names", lambda _: None),
-    "no new pin after a kill": (Checkpoints, "resume", lambda _: None),
-    "a killed process's record counts as durable": (Checkpoints, "resume", _resume_without_sync),
-    "a resize ends the pin": (Checkpoints, "unpinned", lambda self: nullcontext(self.close())),
-    "a revocation is not durable": (keeping, "remove_record", _unsynced_removal),
-    "a record outlives its file": (Checkpoints, "revoke", lambda _: None),
-    "the meta pages stay": (record, "write_metas", lambda *_: None),
-}
+DAMAGED = "in cut_power: .*(structural_damage|raw_items)"
+MUTANTS = Mutants(_run_all, seeds=range(20))
+MUTANTS.add("no pin", None, DAMAGED, replaced(lmdb_environment.Environment, "_pin", lambda self: _NoPin(self._begin())))
+MUTANTS.add(
+    "the old pin ends before the new record",
+    None,
+    DAMAGED,
+    replaced(Checkpoints, "begin", _ended_early(Checkpoints.begin)),
+)
+MUTANTS.add("no sync of the file", None, DAMAGED, replaced(Checkpoints, "_sync_file", lambda _: None))
+MUTANTS.add("no sync of the names", None, "a checkpoint is lost", replaced(Checkpoints, "sync_names", lambda _: None))
+MUTANTS.add("no new pin after a kill", None, DAMAGED, replaced(Checkpoints, "resume", lambda _: None))
+MUTANTS.add(
+    "a resize ends the pin", None, DAMAGED, replaced(Checkpoints, "unpinned", lambda self: nullcontext(self.close()))
+)
+MUTANTS.add("a revocation is not durable", None, DAMAGED, replaced(keeping, "remove_record", _unsynced_removal))
+MUTANTS.add("a record outlives its file", None, DAMAGED, replaced(Checkpoints, "revoke", lambda _: None))
+MUTANTS.add("the meta pages stay", None, DAMAGED, replaced(record, "write_metas", lambda *_: None))
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize("name", MUTANTS)
-def test_a_broken_rule_is_found(tmp_path, name):
-    def run_all():
-        for seed in range(20):
-            die_everywhere(tmp_path / f"each-{seed}", seed)
-            Machine(tmp_path / str(seed), seed).run(200)
+@MUTANTS.register(None, DAMAGED)
+def the_record_of_a_killed_process_counts_as_durable():
+    resume, write = Checkpoints.resume, keeping.write_record
+    unsynced = replaced(keeping, "write_record", lambda *given: given[2] and write(*given)).checked()
 
-    with patch.object(*MUTANTS[name]), pytest.raises((AssertionError, StoreError, CorruptItem)):
-        run_all()
+    def resume_without_sync(self):
+        with unsynced:
+            resume(self)
+
+    with replaced(Checkpoints, "resume", resume_without_sync):
+        yield
+
+
+class TestMutants(MutantTests):
+    mutants = MUTANTS

@@ -9,6 +9,9 @@ from typing import Any
 import pytest
 
 from tests.property.worlds.indexes import World, shrink_limits, split_world
+from tests.support.mutants.patches import replaced
+from tests.support.mutants.registry import Mutants
+from tests.support.mutants.suites import CheapMutantTests
 from tests.support.simulated.virtual_time import in_virtual_time
 from trizone.cluster.wire import storage_pb2
 from trizone.storagenode.feeds import index_feed, propagation
@@ -23,19 +26,37 @@ from trizone.storagenode.state.index_rows import IndexRows
 
 pytestmark = pytest.mark.extended
 
-SEEDS = 60
+DIFFERS = "the index differs from its table"
+
+
+@in_virtual_time
+async def _run(seed: int, _: None) -> None:
+    dice = Random(seed)
+    with pytest.MonkeyPatch.context() as patch:
+        shrink_limits(patch, dice)
+        world = World(dice, indexed=dice.random() < 0.5)
+        for _ in range(150):
+            world.step()
+        world.settle()
+        assert world.is_right(), DIFFERS
+
+
+MUTANTS = Mutants(_run, seeds=range(60))
 
 
 def nothing(*_: Any) -> None:
     """Stands in for what a mutant leaves out."""
 
 
-def cursor_before_the_write(patch: pytest.MonkeyPatch) -> None:
+@MUTANTS.register(None, DIFFERS)
+def cursor_before_the_write():
     """Progress is noted when rows are read, not when they are taken."""
-    patch.setattr(IndexFeed, "cursor", property(lambda self: self.read_to))
+    with replaced(IndexFeed, "cursor", property(lambda self: self.read_to)):
+        yield
 
 
-def next_before_the_answer(patch: pytest.MonkeyPatch) -> None:
+@MUTANTS.register(None, DIFFERS)
+def next_before_the_answer():
     """Requests to one partition follow each other without waiting."""
     batches = IndexFeed.batches
 
@@ -44,28 +65,35 @@ def next_before_the_answer(patch: pytest.MonkeyPatch) -> None:
             destination.sent = None
         return batches(self)
 
-    patch.setattr(IndexFeed, "batches", eager)
-    patch.setattr(IndexFeed, "taken", nothing)
-    patch.setattr(IndexFeed, "failed", nothing)
+    with (
+        replaced(IndexFeed, "batches", eager),
+        replaced(IndexFeed, "taken", nothing),
+        replaced(IndexFeed, "failed", nothing),
+    ):
+        yield
 
 
-def give_up_after_a_failure(patch: pytest.MonkeyPatch) -> None:
+@MUTANTS.register(None, DIFFERS)
+def give_up_after_a_failure():
     """A request that failed is taken for done."""
-    patch.setattr(IndexFeed, "failed", IndexFeed.taken)
+    with replaced(IndexFeed, "failed", IndexFeed.taken):
+        yield
 
 
-def rows_out_of_order(patch: pytest.MonkeyPatch) -> None:
+@MUTANTS.register(None, DIFFERS)
+def rows_out_of_order():
     """A row that changes again keeps its place among those that wait."""
 
     def add(self: IndexFeed, row: FedRow, route: Callable[[bytes], int]) -> None:
         destination = self._destinations.setdefault(route(row.key[:16]), index_feed._Destination())
         destination.waiting[row.key] = row
 
-    patch.setattr(IndexFeed, "_add", add)
-    patch.setattr(IndexFeed, "_uncount", nothing)
+    with replaced(IndexFeed, "_add", add), replaced(IndexFeed, "_uncount", nothing):
+        yield
 
 
-def rows_taken_twice(patch: pytest.MonkeyPatch) -> None:
+@MUTANTS.register(None, DIFFERS)
+def rows_taken_twice():
     """A partition of the index takes whatever comes, old or new."""
 
     class Everything(InFlight[int, Any]):
@@ -78,10 +106,12 @@ def rows_taken_twice(patch: pytest.MonkeyPatch) -> None:
         self._in_flight = Everything()
         return decide(self, *arguments)
 
-    patch.setattr(IndexRows, "decide", forgetful)
+    with replaced(IndexRows, "decide", forgetful):
+        yield
 
 
-def requests_in_flight_forgotten(patch: pytest.MonkeyPatch) -> None:
+@MUTANTS.register(None, DIFFERS)
+def requests_in_flight_forgotten():
     """Only what is applied counts as taken: a request that comes twice is counted twice."""
     decide = IndexRows.decide
 
@@ -89,16 +119,19 @@ def requests_in_flight_forgotten(patch: pytest.MonkeyPatch) -> None:
         self._items.in_flight.abandon()
         return decide(self, write, position)
 
-    patch.setattr(IndexRows, "decide", forgetful)
+    with replaced(IndexRows, "decide", forgetful):
+        yield
 
 
-def taken_positions_not_kept(patch: pytest.MonkeyPatch) -> None:
+@MUTANTS.register(None, DIFFERS)
+def taken_positions_not_kept():
     """What was taken from a source is known only while it is in flight."""
-    patch.setattr(IndexRows, "applied", lambda *_: None)
-    patch.setattr(index_rows, "load_taken", lambda *_: 0)
+    with replaced(IndexRows, "applied", lambda *_: None), replaced(index_rows, "load_taken", lambda *_: 0):
+        yield
 
 
-def old_entries_left(patch: pytest.MonkeyPatch) -> None:
+@MUTANTS.register(None, DIFFERS)
+def old_entries_left():
     """An item that moves in the index leaves its old row behind."""
     put = IndexFeed._add
 
@@ -106,51 +139,23 @@ def old_entries_left(patch: pytest.MonkeyPatch) -> None:
         if row.stored:
             put(self, row, route)
 
-    patch.setattr(IndexFeed, "_add", add)
+    with replaced(IndexFeed, "_add", add):
+        yield
 
 
-def fill_without_touches(patch: pytest.MonkeyPatch) -> None:
+@MUTANTS.register(None, DIFFERS)
+def fill_without_touches():
     """A new index is taken for filled at once."""
 
     def done(_: Any, index: int, through: bytes) -> bytes:
         return encode_touch(index, [], through, done=True)
 
-    patch.setattr(propagation, "_next_touch", done)
+    with replaced(propagation, "_next_touch", done):
+        yield
 
 
-MUTANTS = [
-    cursor_before_the_write,
-    next_before_the_answer,
-    give_up_after_a_failure,
-    rows_out_of_order,
-    rows_taken_twice,
-    requests_in_flight_forgotten,
-    taken_positions_not_kept,
-    old_entries_left,
-    fill_without_touches,
-]
-
-
-@pytest.mark.parametrize("mutant", MUTANTS)
-def test_a_broken_rule_is_noticed(
-    mutant: Callable[[pytest.MonkeyPatch], None], monkeypatch: pytest.MonkeyPatch
-) -> None:
-    mutant(monkeypatch)
-    assert any(not _holds(seed, monkeypatch) for seed in range(SEEDS)), f"in {SEEDS} runs nothing was noticed"
-
-
-@in_virtual_time
-async def _holds(seed: int, patch: pytest.MonkeyPatch) -> bool:
-    dice = Random(seed)
-    shrink_limits(patch, dice)
-    world = World(dice, indexed=dice.random() < 0.5)
-    try:
-        for _ in range(150):
-            world.step()
-        world.settle()
-    except AssertionError:
-        return False
-    return world.is_right()
+class TestMutants(CheapMutantTests):
+    mutants = MUTANTS
 
 
 def drop_queues_of_a_split_partition(self: IndexFeed, partitions: set[int], _route: Any) -> None:
@@ -161,16 +166,22 @@ def drop_queues_of_a_split_partition(self: IndexFeed, partitions: set[int], _rou
             self._uncount((row,))
 
 
-@pytest.mark.parametrize(
-    "broken",
-    [
-        pytest.param((ParentWait, "is_over", lambda _: True), id="a child does not wait"),
-        pytest.param((ChangeReaders, "needs_items", False), id="a parent deletes its items during a backfill"),
-        pytest.param((IndexFeed, "reroute", drop_queues_of_a_split_partition), id="queued rows are lost"),
-    ],
-)
-def test_a_broken_rule_of_splits_is_noticed(broken: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+def _run_splits(seed: int, _: None) -> None:
     # An older leader records steps that are not confirmed yet, so the children do not repeat them.
-    monkeypatch.setattr(Backfill, "step", lambda self, fill, _: self._feed.fill_step(fill))
-    monkeypatch.setattr(*broken)
-    assert any(not split_world(seed, monkeypatch).is_right() for seed in range(300))
+    older_leader = replaced(Backfill, "step", lambda self, fill, _: self._feed.fill_step(fill))
+    with older_leader, pytest.MonkeyPatch.context() as patch:
+        assert split_world(seed, patch).is_right(), DIFFERS
+
+
+SPLIT_MUTANTS = Mutants(_run_splits, seeds=range(300))
+SPLIT_MUTANTS.add("a child does not wait", None, DIFFERS, replaced(ParentWait, "is_over", lambda _: True))
+SPLIT_MUTANTS.add(
+    "a parent deletes its items during a backfill", None, DIFFERS, replaced(ChangeReaders, "needs_items", False)
+)
+SPLIT_MUTANTS.add(
+    "queued rows are lost", None, DIFFERS, replaced(IndexFeed, "reroute", drop_queues_of_a_split_partition)
+)
+
+
+class TestSplitMutants(CheapMutantTests):
+    mutants = SPLIT_MUTANTS

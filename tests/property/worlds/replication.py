@@ -565,3 +565,14 @@ def storm(seed: int, size: int, prepare: Callable[[World], None] = lambda _: Non
     world.after(1.0, world.storm)
     world.run(STORM)
     return world
+
+
+def world_with(**attributes: object) -> Callable[[World], None]:
+    """Return a preparation for `storm` that sets attributes of its world, such as the kinds of faults."""
+
+    def prepare(world: World) -> None:
+        for name, value in attributes.items():
+            assert hasattr(world, name), name
+            setattr(world, name, value)
+
+    return prepare

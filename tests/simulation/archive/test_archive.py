@@ -16,6 +16,9 @@ from tests.simulation.harness.cluster import SimulatedCluster
 from tests.simulation.harness.noticed import noticed_errors
 from tests.simulation.harness.shape import Shape
 from tests.simulation.scenarios.scenario import started
+from tests.support.mutants.patches import replaced
+from tests.support.mutants.registry import Mutants
+from tests.support.mutants.suites import CheapMutantTests
 from tests.support.simulated.machine import SeededRandom, SimulatedClock
 from tests.support.simulated.objects import MemoryObjectStore
 from tests.support.simulated.virtual_loop import run_virtual
@@ -402,11 +405,21 @@ async def test_the_late_manifest_of_a_deposed_leader_does_not_count():
     assert old.saved == await late[0].folder.manifest() == TableManifest(clock=1)
 
 
-def test_confirming_changes_before_their_upload_is_found(monkeypatch):
-    early = "trizone.autoadmin.archive.changes.ChangeCopy._durable"
-    monkeypatch.setattr(early, lambda self, partition: self._cursors[partition].position)
-    with pytest.raises(AssertionError, match="InvalidRe"):
-        test_an_outage_with_two_splits_delays_no_write_and_loses_nothing()
+MUTANTS = Mutants()
+MUTANTS.add(
+    "changes are confirmed before their upload",
+    test_an_outage_with_two_splits_delays_no_write_and_loses_nothing,
+    "InvalidRe",
+    replaced(
+        "trizone.autoadmin.archive.changes.ChangeCopy",
+        "_durable",
+        lambda self, partition: self._cursors[partition].position,
+    ),
+)
+
+
+class TestMutants(CheapMutantTests):
+    mutants = MUTANTS
 
 
 @pytest.mark.parametrize("merge_reorders", [False, True])

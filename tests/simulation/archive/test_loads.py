@@ -12,6 +12,9 @@ from tests.simulation.faults.sickness import busiest, slow_disk
 from tests.simulation.harness.seeds import for_seed, fresh_seeds
 from tests.simulation.scenarios.loads import draw_loads, run_loads, small_blocks
 from tests.simulation.sick.stories import TABLE, run
+from tests.support.mutants.patches import nothing_async, replaced
+from tests.support.mutants.registry import Mutants
+from tests.support.mutants.suites import MutantTests
 from tests.support.samples.grouped_table import index_request
 from tests.support.tiers import tiered
 from tests.support.waiting import until
@@ -27,14 +30,12 @@ def test_loads_in_a_storm_end_with_exactly_the_right_rows(seed):
     assert not outcome.violations, outcome.report()
 
 
-@pytest.mark.slow
-def test_a_round_that_is_never_fenced_is_noticed():
-    async def raise_no_fence(_):
-        pass
+MUTANTS = Mutants(lambda seed, draw: run_loads(seed, draw(seed)), seeds=range(1, 6))
+MUTANTS.add("a round is never fenced", draw_loads, "index index-", replaced(BlockLoader, "raise_fence", nothing_async))
 
-    unfenced = partial(patch.object, BlockLoader, "raise_fence", raise_no_fence)
-    outcomes = (run_loads(seed, draw_loads(seed), unfenced) for seed in range(1, 6))
-    assert any("index index-" in violation for outcome in outcomes for violation in outcome.violations)
+
+class TestMutants(MutantTests):
+    mutants = MUTANTS
 
 
 async def load(ward, kind):

@@ -2,16 +2,16 @@
 
 from __future__ import annotations
 
-from contextlib import ExitStack, contextmanager
-from functools import partial
-from unittest.mock import patch
-
 import pytest
 
 from tests.simulation.harness.shape import Shape
 from tests.simulation.scenarios.backups import BackupsPlan, run_backup_storm, run_copies
+from tests.support.mutants.patches import edited, nothing_async, replaced
+from tests.support.mutants.registry import Mutants
+from tests.support.mutants.suites import MutantTests
 from tests.support.tiers import tiered
 from trizone.autoadmin.archive.changes import ChangeCopy
+from trizone.cluster.archive import encoding
 from trizone.cluster.archive.encoding import ArchiveKeyError
 from trizone.cluster.archive.folder import TableFolder
 
@@ -31,10 +31,19 @@ def _keep_later_changes(time, known, change):
     return change if change[1] <= time or known is None else known
 
 
-MUTANTS = {
-    "changes during a snapshot are not undone": ("cluster.archive.history.state_at", _keep_later_changes),
-    "a parent's last changes are skipped": ("autoadmin.archive.changes.ChangeCopy._take", _skip_sealed),
-}
+MUTANTS = Mutants(run_backup_storm, seeds=range(1, 31), controlled=True)
+MUTANTS.add(
+    "changes during a snapshot are not undone",
+    CALM,
+    "is restored as|a backup is distrusted",
+    replaced("trizone.cluster.archive.history", "state_at", _keep_later_changes),
+)
+MUTANTS.add(
+    "a parent's last changes are skipped",
+    CALM,
+    "is restored as|a backup is distrusted",
+    replaced("trizone.autoadmin.archive.changes.ChangeCopy", "_take", _skip_sealed),
+)
 
 
 @pytest.mark.parametrize("seed", tiered(slow=[10], soak=range(3, 25)))
@@ -44,19 +53,8 @@ def test_restores_match_the_history_under_all_faults(seed):
     assert outcome.tally.events["restores compared"]
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize("name", MUTANTS)
-def test_a_broken_rule_is_found(name, mutant_seeds):
-    target, broken = MUTANTS[name]
-    outcomes = (run_backup_storm(seed, CALM, partial(patch, f"trizone.{target}", broken)) for seed in mutant_seeds(30))
-    found = next((outcome for outcome in outcomes if outcome.violations), None)
-    assert found is not None
-    print(found.seed, found.violations[0])
-    assert not run_backup_storm(found.seed, CALM).violations
-
-
-async def _nothing(*_):
-    pass
+class TestMutants(MutantTests):
+    mutants = MUTANTS
 
 
 def _only_halves(data):
@@ -81,34 +79,65 @@ def _with_keys_of_the_catalog(context, source):
     return TableFolder(context.storage.archive, source.root, source.table, unlock)
 
 
-HISTORY_MUTANTS = {
-    "keys are deleted with their table": {"router.backups.restore_job.folder_of": _with_keys_of_the_catalog},
-    "runs are not encrypted": {"cluster.archive.folder.TableFolder.cipher": _nothing},
-    "a rolled-back cluster trusts the archive": {
-        "autoadmin.archive.claim.FolderClaim._compare_claims": _nothing,
-        "autoadmin.archive.claim.FolderClaim.knows": lambda *_: True,
-        "storagenode.feeds.archive_feed.ArchiveFeed._continues": lambda *_: True,
-    },
-    "a node accepts the cursor of another log": {
-        "storagenode.feeds.archive_feed.ArchiveFeed._continues": lambda *_: True
-    },
-    "a copy deletes without a grace period": {"autoadmin.archive.sweep.Sweeper._has_expired": lambda *_: True},
-    "the sweep forgets backups": {"autoadmin.archive.sweep.Sweeper._add_backups": _nothing},
-    "a fork does not copy what it inherits": {"autoadmin.archive.writer.TableWriter.copy_inherited": _nothing},
-    "disaster recovery takes the manifest's last time": {"cluster.archive.check.TableCheck._damaged": _no_damage},
-    "the last file is the only manifest": {
-        "cluster.archive.folder.TableFolder.find_manifest": _last_file,
-        "cluster.archive.encoding._copies": _only_halves,
-    },
-}
-
-
-@contextmanager
-def _patched(patches):
-    with ExitStack() as stack:
-        for target, broken in patches.items():
-            stack.enter_context(patch(f"trizone.{target}", broken))
-        yield
+HISTORY_MUTANTS = Mutants(lambda seed, _: run_copies(seed), seeds=range(1, 101), controlled=True)
+HISTORY_MUTANTS.add(
+    "keys are deleted with their table",
+    None,
+    "restores KeyRefused",
+    replaced("trizone.router.backups.restore_job", "folder_of", _with_keys_of_the_catalog),
+)
+HISTORY_MUTANTS.add(
+    "runs are not encrypted",
+    None,
+    "shows an item",
+    edited(encoding.RunBuilder, "finish", "cipher.seal(plain, _place(name, start))", "plain"),
+    edited(encoding, "_opened", "cipher.open(data, _place(run.name, start))", "data"),
+)
+HISTORY_MUTANTS.add(
+    "a rolled-back cluster trusts the archive",
+    None,
+    "two copies write one folder|and the table was|is distrusted",
+    replaced("trizone.autoadmin.archive.claim.FolderClaim", "_compare_claims", nothing_async),
+    replaced("trizone.autoadmin.archive.claim.FolderClaim", "knows", lambda *_: True),
+    replaced("trizone.storagenode.feeds.archive_feed.ArchiveFeed", "_continues", lambda *_: True),
+)
+HISTORY_MUTANTS.add(
+    "a node accepts the cursor of another log",
+    None,
+    "and the table was|is distrusted",
+    replaced("trizone.storagenode.feeds.archive_feed.ArchiveFeed", "_continues", lambda *_: True),
+)
+HISTORY_MUTANTS.add(
+    "a copy deletes without a grace period",
+    None,
+    "is damaged or missing|lost its recovery window",
+    replaced("trizone.autoadmin.archive.sweep.Sweeper", "_has_expired", lambda *_: True),
+)
+HISTORY_MUTANTS.add(
+    "the sweep forgets backups",
+    None,
+    "is damaged or missing|verify rejects",
+    replaced("trizone.autoadmin.archive.sweep.Sweeper", "_add_backups", nothing_async),
+)
+HISTORY_MUTANTS.add(
+    "a fork does not copy what it inherits",
+    None,
+    "is damaged or missing|verify rejects",
+    replaced("trizone.autoadmin.archive.writer.TableWriter", "copy_inherited", nothing_async),
+)
+HISTORY_MUTANTS.add(
+    "disaster recovery takes the manifest's last time",
+    None,
+    "the copy of the live archive restores",
+    replaced("trizone.cluster.archive.check.TableCheck", "_damaged", _no_damage),
+)
+HISTORY_MUTANTS.add(
+    "the last file is the only manifest",
+    None,
+    "lost its recovery window",
+    replaced("trizone.cluster.archive.folder.TableFolder", "find_manifest", _last_file),
+    replaced("trizone.cluster.archive.encoding", "_copies", _only_halves),
+)
 
 
 @pytest.mark.parametrize("seed", tiered([3, 20], slow=[*range(4, 8), 940158], soak=range(8, 41)))
@@ -118,11 +147,5 @@ def test_each_copy_of_a_cluster_restores_its_own_history(seed):
     assert outcome.tally.events["restores compared"]
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize("name", HISTORY_MUTANTS)
-def test_a_broken_rule_of_histories_is_found(name, mutant_seeds):
-    outcomes = (run_copies(seed, partial(_patched, HISTORY_MUTANTS[name])) for seed in mutant_seeds(100))
-    found = next((outcome for outcome in outcomes if outcome.violations), None)
-    assert found is not None
-    print(found.seed, found.violations[0])
-    assert not run_copies(found.seed).violations
+class TestHistoryMutants(MutantTests):
+    mutants = HISTORY_MUTANTS

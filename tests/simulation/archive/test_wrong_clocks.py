@@ -8,7 +8,6 @@ import re
 from datetime import datetime
 from functools import partial
 from types import SimpleNamespace
-from unittest.mock import patch
 
 import orjson
 import pytest
@@ -17,6 +16,9 @@ from msgspec.structs import replace
 from tests.simulation.archive.stories import DAY_S, first_moment, folder_of, moment, restored, run, start_with
 from tests.simulation.scenarios.histories import TABLE, archived_items, versions
 from tests.support.builders.router import OfflineCatalog, request_context
+from tests.support.mutants.patches import nothing_async, replaced
+from tests.support.mutants.registry import Mutants
+from tests.support.mutants.suites import MutantTests
 from tests.support.simulated.machine import SimulatedClock, true_time
 from tests.support.simulated.objects import MemoryObjectStore
 from trizone.autoadmin.archive.upkeep import GRACE_MS
@@ -318,51 +320,116 @@ def nothing(*_):
     return ()
 
 
-ARCHIVER = "autoadmin.archive"
-MUTANTS = {
-    "an unchecked time is stored": (
-        "auto-admin starts alone",
-        f"{ARCHIVER}.archiver.until_checked",
-        lambda _: asyncio.sleep(0),
-    ),
-    "the highest time is kept": ("ahead", f"{ARCHIVER}.table_clock.TableClock._observe", nothing),
-    "a correction leaves no doubt": ("ahead", "cluster.archive.timeline._misdated", nothing),
-    "a restart hides a jump": (
-        "ahead across restarts",
-        f"{ARCHIVER}.table_clock.timeline_at",
-        lambda saved, _: saved.times,
-    ),
-    "a corrected jump adds age": (
-        "behind",
-        "cluster.archive.manifest.TableManifest.time_before",
-        lambda saved, age: saved.through - age,
-    ),
-    "stamps from the future leave no doubt": (
-        "ahead without auto-admin",
-        f"{ARCHIVER}.table_clock.TableClock._doubt",
-        nothing,
-    ),
-    "the nodes' clocks are trusted": ("ahead without auto-admin", f"{ARCHIVER}.changes.timed", lambda rows, *_: rows),
-    "repeated seconds leave no doubt": ("small step", f"{ARCHIVER}.table_clock.TableClock._doubt", nothing),
-    "an export spans a jump": ("incremental export", "cluster.archive.timeline.Timeline.check_continuous", nothing),
-    "an older release's jump has no start": (
-        "older release",
-        "cluster.archive.manifest._last_time_before_jump",
-        lambda *_: 0,
-    ),
-    "readers trust a manifest from the future": (
-        "older release",
-        "operator_tools.backup.sources.timeline_for",
-        lambda saved, *_: saved.times,
-    ),
-    "a guess leaves no doubt": ("guessed", f"{ARCHIVER}.table_clock.TableClock._stop", nothing),
-    "a guess begins a grace period": ("guessed", f"{ARCHIVER}.ages.knows_time", always),
-    "a guess dates a deletion": ("deleted while guessed", "autoadmin.calls.tables.knows_time", always),
-    "windows are pruned without agreement": ("held", f"{ARCHIVER}.upkeep.may_delete_by_age", always),
-    "grace periods end without agreement": ("held", f"{ARCHIVER}.ages.may_delete_by_age", always),
-    "jobs expire without agreement": ("held", "autoadmin.service.may_delete_by_age", always),
-    "backups expire without agreement": ("held", f"{ARCHIVER}.service.may_delete_by_age", always),
-}
+ARCHIVER = "trizone.autoadmin.archive"
+MUTANTS = Mutants()
+MUTANTS.add(
+    "an unchecked time is stored",
+    STORIES["auto-admin starts alone"],
+    "time < true_time",
+    replaced(f"{ARCHIVER}.archiver", "until_checked", nothing_async),
+)
+MUTANTS.add(
+    "the highest time is kept",
+    STORIES["ahead"],
+    "in check_exact",
+    replaced(f"{ARCHIVER}.table_clock.TableClock", "_observe", nothing),
+)
+MUTANTS.add(
+    "a correction leaves no doubt",
+    STORIES["ahead"],
+    "in check_exact",
+    replaced("trizone.cluster.archive.timeline", "_misdated", nothing),
+)
+MUTANTS.add(
+    "a restart hides a jump",
+    STORIES["ahead across restarts"],
+    "in check_exact",
+    replaced(f"{ARCHIVER}.table_clock", "timeline_at", lambda saved, _: saved.times),
+)
+MUTANTS.add(
+    "a corrected jump adds age",
+    STORIES["behind"],
+    "in check_exact",
+    replaced("trizone.cluster.archive.manifest.TableManifest", "time_before", lambda saved, age: saved.through - age),
+)
+MUTANTS.add(
+    "stamps from the future leave no doubt",
+    STORIES["ahead without auto-admin"],
+    "in check_names_period",
+    replaced(f"{ARCHIVER}.table_clock.TableClock", "_doubt", nothing),
+)
+MUTANTS.add(
+    "the nodes' clocks are trusted",
+    STORIES["ahead without auto-admin"],
+    "in check_exact",
+    replaced(f"{ARCHIVER}.changes", "timed", lambda rows, *_: rows),
+)
+MUTANTS.add(
+    "repeated seconds leave no doubt",
+    STORIES["small step"],
+    "in check_names_period",
+    replaced(f"{ARCHIVER}.table_clock.TableClock", "_doubt", nothing),
+)
+MUTANTS.add(
+    "an export spans a jump",
+    STORIES["incremental export"],
+    "in check_names_period",
+    replaced("trizone.cluster.archive.timeline.Timeline", "check_continuous", nothing),
+)
+MUTANTS.add(
+    "an older release's jump has no start",
+    STORIES["older release"],
+    "in check_names_period",
+    replaced("trizone.cluster.archive.manifest", "_last_time_before_jump", lambda *_: 0),
+)
+MUTANTS.add(
+    "readers trust a manifest from the future",
+    STORIES["older release"],
+    "in check_names_period",
+    replaced("trizone.operator_tools.backup.sources", "timeline_for", lambda saved, *_: saved.times),
+)
+MUTANTS.add(
+    "a guess leaves no doubt",
+    STORIES["guessed"],
+    "in check_names_period",
+    replaced(f"{ARCHIVER}.table_clock.TableClock", "_stop", nothing),
+)
+MUTANTS.add(
+    "a guess begins a grace period",
+    STORIES["guessed"],
+    "is damaged or missing",
+    replaced(f"{ARCHIVER}.ages", "knows_time", always),
+)
+MUTANTS.add(
+    "a guess dates a deletion",
+    STORIES["deleted while guessed"],
+    "topology.remains",
+    replaced("trizone.autoadmin.calls.tables", "knows_time", always),
+)
+MUTANTS.add(
+    "windows are pruned without agreement",
+    STORIES["held"],
+    "in check_waits: assert exists",
+    replaced(f"{ARCHIVER}.upkeep", "may_delete_by_age", always),
+)
+MUTANTS.add(
+    "grace periods end without agreement",
+    STORIES["held"],
+    "in check_waits: assert exists",
+    replaced(f"{ARCHIVER}.ages", "may_delete_by_age", always),
+)
+MUTANTS.add(
+    "jobs expire without agreement",
+    STORIES["held"],
+    "in check_waits: assert exists",
+    replaced("trizone.autoadmin.service", "may_delete_by_age", always),
+)
+MUTANTS.add(
+    "backups expire without agreement",
+    STORIES["held"],
+    "in check_waits: assert exists",
+    replaced(f"{ARCHIVER}.service", "may_delete_by_age", always),
+)
 
 
 @pytest.mark.extended
@@ -371,9 +438,5 @@ def test_wrong_clocks_cost_no_data(name):
     STORIES[name]()
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize("name", MUTANTS)
-def test_a_broken_rule_is_found(name):
-    story, target, broken = MUTANTS[name]
-    with patch(f"trizone.{target}", broken), pytest.raises(AssertionError):
-        STORIES[story]()
+class TestMutants(MutantTests):
+    mutants = MUTANTS

@@ -7,15 +7,21 @@ import pytest
 
 from tests.simulation.harness.linked_regions import EAST, run
 from tests.simulation.harness.network import SimulatedTransport
-from tests.simulation.mutants import agreed_time as mutants
 from tests.simulation.scenarios.clocks import DAY_S
 from tests.simulation.workloads.ageing import ATTRIBUTE, STREAM, key_of
+from tests.support.mutants.patches import replaced
+from tests.support.mutants.registry import Mutants
+from tests.support.mutants.suites import MutantTests
 from tests.support.simulated.machine import SimulatedClock, true_time
 from tests.support.waiting import until
 from trizone.cluster.net.transport import TransportError
 from trizone.cluster.runtime.clock import Trust
+from trizone.cluster.timekeeping import agreed_clock, agreement
+from trizone.cluster.timekeeping.agreed_clock import AgreedClock
 from trizone.cluster.timekeeping.keeper import METHOD
 from trizone.dynamo.codec import stamp_milliseconds
+from trizone.storagenode.feeds import reader_loop
+from trizone.storagenode.upkeep import ttl
 
 RETENTION_S = 3.0
 
@@ -196,17 +202,43 @@ def test_story(story):
     tell(story)
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize(
-    ("mutate", "story", "finding"),
-    [
-        (mutants.stamps_before_the_first_comparison, a_node_leads_before_its_first_comparison, "stamp"),
-        (mutants.expiry_without_agreement, a_node_leads_before_its_first_comparison, "expired"),
-        (mutants.sleep_is_trusted, a_leader_wakes_up_with_a_wrong_hardware_clock, "stamp"),
-        (mutants.trimming_without_agreement, deletions_wait_while_two_zones_differ, "trimmed"),
-        (mutants.later_zone_is_guessed, two_zones_start_without_any_memory, "stamp"),
-    ],
-)
-def test_a_broken_rule_is_found(mutate, story, finding):
-    with mutate(), pytest.raises(AssertionError, match=f"^{finding}"):
-        tell(story)
+MUTANTS = Mutants(lambda _, story: tell(story))
+
+
+@MUTANTS.register(a_node_leads_before_its_first_comparison, "^AssertionError: stamp")
+def stamps_before_the_first_comparison():
+    """A node that has just started stamps writes with its own calendar."""
+    with replaced(AgreedClock, "may_stamp", lambda _clock: True):
+        yield
+
+
+@MUTANTS.register(a_node_leads_before_its_first_comparison, "^AssertionError: expired")
+def expiry_without_agreement():
+    """Items expire by any estimate."""
+    with replaced(ttl, "may_delete_by_age", lambda _clock: True):
+        yield
+
+
+@MUTANTS.register(a_leader_wakes_up_with_a_wrong_hardware_clock, "^AssertionError: stamp")
+def sleep_is_trusted():
+    """A process believes its boot clock about the length of a suspend."""
+    with replaced(agreed_clock, "SLEEP_S", float("inf")):
+        yield
+
+
+@MUTANTS.register(deletions_wait_while_two_zones_differ, "^AssertionError: trimmed")
+def trimming_without_agreement():
+    """Streams are trimmed by any estimate."""
+    with replaced(reader_loop, "may_delete_by_age", lambda _clock: True):
+        yield
+
+
+@MUTANTS.register(two_zones_start_without_any_memory, "^AssertionError: stamp")
+def later_zone_is_guessed():
+    """Without any agreement, the later of two zones counts."""
+    with replaced(agreement, "_middles", lambda times: (times[len(times) // 2],) * 2):
+        yield
+
+
+class TestMutants(MutantTests):
+    mutants = MUTANTS

@@ -3,9 +3,14 @@
 import pytest
 
 from tests.simulation.harness.seeds import for_seed, fresh_seeds
-from tests.simulation.mutants import agreed_time as mutants
 from tests.simulation.scenarios.clocks import DAY_S, HOUR_S, ClocksPlan, draw_clocks, run_clocks
+from tests.support.mutants.patches import replaced, wrapped
+from tests.support.mutants.registry import Mutants
+from tests.support.mutants.suites import MutantTests
 from tests.support.tiers import tiered
+from trizone.cluster.timekeeping import agreement, keeper
+from trizone.cluster.timekeeping.agreed_clock import AgreedClock
+from trizone.cluster.timekeeping.keeper import TimeKeeper
 
 HARMS = {
     "has expired": ClocksPlan(offset_s=2 * HOUR_S),
@@ -16,12 +21,6 @@ HARMS = {
 }
 """A part of each violation that one wrong clock causes without an agreed time, and a plan that shows it."""
 BEHIND_BESIDE_ONE_ZONE = ClocksPlan(offset_s=-DAY_S, is_lasting=True, zone_down=True, kills=True)
-MUTANTS = {
-    mutants.offset_to_the_calendar: ClocksPlan(),
-    mutants.earliest_zone: ClocksPlan(offset_s=-HOUR_S),
-    mutants.agreement_is_forgotten: BEHIND_BESIDE_ONE_ZONE,
-    mutants.nothing_is_taken_over: BEHIND_BESIDE_ONE_ZONE,
-}
 
 
 @pytest.mark.parametrize("seed", tiered(extended=fresh_seeds(1), slow=range(1, 9), soak=range(9, 201)))
@@ -37,14 +36,48 @@ def test_one_wrong_clock_does_no_harm(harm):
     assert outcome.tally.events["conflicts compared"]
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize("harm", HARMS)
-def test_the_harm_of_trusting_the_own_calendar_is_found(harm, mutant_seeds):
-    assert any(harm in run_clocks(seed, HARMS[harm], mutants.own_calendar).report() for seed in mutant_seeds(5))
+MISDATED = "|".join(["is misdated", *HARMS])
+MUTANTS = Mutants(run_clocks, seeds=range(1, 11), controlled=True)
+for harm, plan in HARMS.items():
+    MUTANTS.add(f"own calendar: {harm}", plan, harm, replaced(AgreedClock, "wall", AgreedClock.calendar))
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize("mutate", MUTANTS)
-def test_a_broken_rule_is_found(mutate, mutant_seeds):
-    seed = next(seed for seed in mutant_seeds(10) if run_clocks(seed, MUTANTS[mutate], mutate).violations)
-    assert not run_clocks(seed, MUTANTS[mutate]).violations
+@MUTANTS.register(ClocksPlan(), MISDATED)
+def offset_to_the_calendar():
+    """The agreed time is kept on the calendar, and so jumps with it until the next comparison."""
+    set_estimate = AgreedClock.set
+
+    def set_offset(clock, estimate):
+        set_estimate(clock, estimate)
+        clock.known_offset_s = clock.offset_s()
+
+    def wall(clock):
+        return clock.calendar() - getattr(clock, "known_offset_s", 0)
+
+    with replaced(AgreedClock, "set", set_offset), replaced(AgreedClock, "wall", wall):
+        yield
+
+
+@MUTANTS.register(ClocksPlan(offset_s=-HOUR_S), MISDATED)
+def earliest_zone():
+    """The earliest zone decides, instead of the median."""
+    with replaced(agreement, "_middles", lambda times: (times[0], times[0])):
+        yield
+
+
+@MUTANTS.register(BEHIND_BESIDE_ONE_ZONE, MISDATED)
+def agreement_is_forgotten():
+    """Of two differing zones the earlier counts, whatever was agreed before."""
+    with wrapped(keeper, "decide", lambda decide: lambda times, _held: decide(times, None)):
+        yield
+
+
+@MUTANTS.register(BEHIND_BESIDE_ONE_ZONE, MISDATED)
+def nothing_is_taken_over():
+    """A restarted process does not learn the agreed time from others."""
+    with replaced(TimeKeeper, "_take_over", lambda _keeper, _held: None):
+        yield
+
+
+class TestMutants(MutantTests):
+    mutants = MUTANTS

@@ -11,6 +11,7 @@ from tests.simulation.harness.snapshot_cluster import TABLE
 from tests.simulation.mutants.founding import MUTANTS
 from tests.simulation.scenarios.founding import DEFINITION, FIRST, OTHERS, STORIES, create, is_active, run_founding
 from tests.simulation.scenarios.scenario import make_table
+from tests.support.mutants.suites import MutantTests
 from tests.support.tiers import tiered
 from tests.support.waiting import until
 from trizone.autoadmin.catalog import changes
@@ -31,11 +32,8 @@ def test_the_table_serves_and_no_epoch_is_led_twice(name, seed):
     assert run_founding(seed, STORIES[name]) == []
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize("name", MUTANTS)
-def test_a_broken_rule_is_found(name):
-    mutate, story, symptom = MUTANTS[name]
-    assert any(symptom in text for seed in range(1, 6) for text in run_founding(seed, story, mutate))
+class TestMutants(MutantTests):
+    mutants = MUTANTS
 
 
 @pytest.mark.parametrize("followers_are_late", [False, True])
@@ -106,7 +104,8 @@ def test_below_the_feature_level_the_founders_elect():
         first = lambda cluster, _level: changes.first_change(cluster, Feature.FIRST_LEADERS - 1)  # noqa: E731
         return patch("trizone.autoadmin.executor.first_change", first)
 
-    assert run_founding(1, story, older) == []
+    with older():
+        assert run_founding(1, story) == []
 
 
 def test_a_table_gets_files_only_if_it_lasts():

@@ -7,9 +7,10 @@ import pytest
 from tests.simulation.harness.followers import BEFORE_FAULT, BY_GROWTH, DELETED, FOR_SPLIT, ON_DEMAND
 from tests.simulation.harness.seeds import LAZY_FAILED, fresh_seeds
 from tests.simulation.harness.shape import Shape
-from tests.simulation.mutants.lazy import MUTANTS, PLAN, finding_seed
+from tests.simulation.mutants.lazy import MUTANTS, PLAN
 from tests.simulation.scenarios.lazy import LazyPlan, run_lazy
 from tests.simulation.scenarios.storm import Features
+from tests.support.mutants.suites import MutantTests
 from tests.support.tiers import tiered
 
 
@@ -37,10 +38,8 @@ def test_followers_join_for_splits_and_operators_and_a_seed_can_be_replayed(tran
     assert outcome.trace.text() == run_lazy(1, plan).trace.text()
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize("mutate", MUTANTS)
-def test_a_broken_rule_is_found(mutate, mutant_seeds):
-    assert finding_seed(mutate, mutant_seeds(30))
+class TestMutants(MutantTests):
+    mutants = MUTANTS
 
 
 @pytest.mark.slow

@@ -14,6 +14,9 @@ from tests.simulation.faults.storm import Storm
 from tests.simulation.harness.shape import TRIMMING, Shape
 from tests.simulation.harness.snapshot_cluster import TABLE
 from tests.simulation.scenarios.storm import Features, Plan, run_storm
+from tests.support.mutants.patches import replaced, wrapped
+from tests.support.mutants.registry import Mutants
+from tests.support.mutants.suites import MutantTests
 from tests.support.waiting import until
 from trizone.autoadmin.plans.situation import Situation
 from trizone.storagenode.catch_up import waiting_for
@@ -40,8 +43,9 @@ def written_log_replica(made):
     """Return the only log replica of the user's table. Those of the ledger get no writes."""
     topology = topology_of(made.cluster)
     written = {each.id for each in topology.partitions_of(topology.table_named(TABLE).id)}
-    (found,) = [each for each in log_replicas(made) if each.partition_id in written]
-    return found
+    found = [each for each in log_replicas(made) if each.partition_id in written]
+    assert len(found) == 1, f"the table has {len(found)} log replicas"
+    return found[0]
 
 
 async def stand_in(made, name):
@@ -85,16 +89,23 @@ def test_a_log_replica_stands_in_for_an_idle_follower():
     run((1, 7, 1), story, seed=1)
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize("mutant", ["the log is not kept for the silent replica", "the full replica does not wait"])
-def test_a_needless_copy_is_found(mutant, monkeypatch):
-    first_needed = trimmer.first_needed
-    if mutant == "the full replica does not wait":
-        monkeypatch.setattr(Situation, "awaits_return", lambda *_: False)
-    else:
-        monkeypatch.setattr(trimmer, "first_needed", lambda *given: first_needed(*given[:3], bool))
-    with pytest.raises((AssertionError, ValueError)):
-        run((1, 3, 1), away_and_back, seed=1, log_bytes_max=64 << 20)
+MUTANTS = Mutants(lambda seed, story: run((1, 3, 1), story, seed=seed, log_bytes_max=64 << 20))
+MUTANTS.add(
+    "the log is not kept for the silent replica",
+    away_and_back,
+    "a snapshot was copied",
+    wrapped(trimmer, "first_needed", lambda first_needed: lambda *given: first_needed(*given[:3], bool)),
+)
+MUTANTS.add(
+    "the full replica does not wait",
+    away_and_back,
+    "has 0 log replicas|a snapshot was copied",
+    replaced(Situation, "awaits_return", lambda *_: False),
+)
+
+
+class TestMutants(MutantTests):
+    mutants = MUTANTS
 
 
 @pytest.mark.slow

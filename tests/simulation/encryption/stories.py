@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-from contextlib import nullcontext
 from types import SimpleNamespace
 from unittest.mock import patch
 
@@ -23,7 +22,7 @@ PAST_THE_LOG = 2 * SMALL["log_bytes_max"] // PADDING
 """Writes that fill the log twice."""
 
 
-def tell(story, mutate=nullcontext, seed=1, **settings):
+def tell(story, seed=1, **settings):
     """Run a story. Nothing in it may be taken for damage."""
 
     async def checked(made):
@@ -32,7 +31,7 @@ def tell(story, mutate=nullcontext, seed=1, **settings):
         assert not [member.name for member in made.cluster.nodes if member.node.upkeep.repairs.repaired]
         assert not made.cluster.failures
 
-    with mutate(), logged_errors() as errors:
+    with logged_errors() as errors:
         run(seed, checked, scrub_interval=2.0, **settings)
     assert not [error.getMessage() for error in errors]
 

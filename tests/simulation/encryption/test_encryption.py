@@ -9,8 +9,9 @@ import pytest
 from tests.simulation.checkers.plain_data import claims_encryption, plain_copies
 from tests.simulation.encryption.stories import STORIES, restart, tell
 from tests.simulation.harness.seeds import ENCRYPTION_FAILED, fresh_seeds
-from tests.simulation.mutants.encryption import CALM, CHANGING, MUTANTS
+from tests.simulation.mutants.encryption import CALM, CHANGING, MUTANTS, STORY_MUTANTS
 from tests.simulation.scenarios.encryption import run_encryption
+from tests.support.mutants.suites import MutantTests
 from tests.support.tiers import tiered
 from tests.support.waiting import until
 
@@ -28,15 +29,12 @@ def test_no_guarantee_is_broken(seed):
     assert not outcome.violations, outcome.report()
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize("name", MUTANTS)
-def test_every_mutant_is_found(name):
-    mutate, found_by, words = MUTANTS[name]
-    if callable(found_by):
-        with pytest.raises(AssertionError):
-            tell(found_by, mutate)
-    else:
-        assert any(words in violation for violation in run_encryption(1, found_by, mutate).violations)
+class TestStoryMutants(MutantTests):
+    mutants = STORY_MUTANTS
+
+
+class TestMutants(MutantTests):
+    mutants = MUTANTS
 
 
 @pytest.mark.slow

@@ -3,14 +3,15 @@
 from __future__ import annotations
 
 import asyncio
-from contextlib import contextmanager
 from math import inf
-from unittest.mock import patch
 
 import pytest
 
 from tests.simulation.harness.seeds import OVERLOAD_FAILED
 from tests.simulation.scenarios.overload import KINDS, run_overload
+from tests.support.mutants.patches import replaced
+from tests.support.mutants.registry import Mutants
+from tests.support.mutants.suites import MutantTests
 from tests.support.simulated.process import Process
 from tests.support.simulated.virtual_loop import run_virtual
 from tests.support.tiers import tiered
@@ -23,24 +24,31 @@ SCANS, LARGE_PUTS = 0, 1
 SEEDS = tiered([SCANS], slow=(*range(len(KINDS)), *OVERLOAD_FAILED), soak=range(4 * len(KINDS)))
 
 
-@contextmanager
+MUTANTS = Mutants(lambda _, seed: run_overload(seed))  # the seed selects the kind of load
+
+
+@MUTANTS.register(SCANS, "successful requests a second")
 def take_slowness_for_silence():
     """Only a reply is a sign of life, and the router's own stalls count against the node."""
-    with patch.object(RouterConnection, "_send_keep_alive", bool), patch.object(executor, "COUNTED_SECONDS_MAX", inf):
+    with replaced(RouterConnection, "_send_keep_alive", lambda _: None), replaced(executor, "COUNTED_SECONDS_MAX", inf):
         yield
 
 
-@contextmanager
+@MUTANTS.register(LARGE_PUTS, "MB of requests at once")
 def queue_without_bound():
     """The router starts whatever arrives."""
-    with patch.multiple(fair_queue, FLOW_WEIGHT=inf, HEAVY_POOL=inf, WAITING_BYTES_MAX=1 << 60):
+    with (
+        replaced(fair_queue, "FLOW_WEIGHT", inf),
+        replaced(fair_queue, "HEAVY_POOL", inf),
+        replaced(fair_queue, "WAITING_BYTES_MAX", 1 << 60),
+    ):
         yield
 
 
-@contextmanager
+@MUTANTS.register(SCANS, "after it")
 def read_for_nobody():
     """A node finishes the reads of clients that have gone."""
-    with patch.object(Backlog, "cancel", lambda *_: None):
+    with replaced(Backlog, "cancel", lambda *_: None):
         yield
 
 
@@ -50,18 +58,8 @@ def test_successful_work_levels_off(seed):
     assert not outcome.violations, outcome.report()
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize(
-    ("mutant", "seed", "finding"),
-    [
-        (take_slowness_for_silence, SCANS, "successful requests a second"),
-        (queue_without_bound, LARGE_PUTS, "MB of requests at once"),
-        (read_for_nobody, SCANS, "after it"),
-    ],
-)
-def test_a_broken_rule_is_found(mutant, seed, finding):
-    outcome = run_overload(seed, mutate=mutant)
-    assert any(finding in each for each in outcome.violations), outcome.report()
+class TestMutants(MutantTests):
+    mutants = MUTANTS
 
 
 def test_work_delays_its_own_process_and_no_other():

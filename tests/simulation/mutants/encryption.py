@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-from contextlib import contextmanager
 from dataclasses import replace
-from unittest.mock import patch
 
 from tests.simulation.encryption import stories
 from tests.simulation.harness.shape import TRIMMING, Shape
+from tests.simulation.scenarios.encryption import run_encryption
 from tests.simulation.scenarios.storm import Features, Plan
+from tests.support.mutants.patches import replaced
+from tests.support.mutants.registry import Mutants
 from trizone.cluster.encryption.envelope import TableCipher
 from trizone.cluster.requests.kinds import kind_of
 from trizone.cluster.wire import storage_pb2
@@ -34,24 +35,17 @@ CALM = Plan(
     encrypted=True,
 )
 CHANGING = replace(CALM, weights={"changed key": 1.0})
-MUTANTS = {}
-"""By name: the mutant, a story or a plan, and words of the violation that a plan must show."""
+MUTANTS = Mutants(run_encryption, seeds=range(1, 6))
+STORY_MUTANTS = Mutants(lambda seed, story: stories.tell(story, seed=seed))
 
 
-def _mutant(found_by, words=""):
-    def register(function):
-        MUTANTS[function.__name__] = contextmanager(function), found_by, words
-
-    return register
-
-
-@_mutant(CALM, "shows an item")
+@MUTANTS.register(CALM, "shows an item")
 def plain_change_rows():
-    with patch.object(encrypted_rows, "ENCRYPTED_KINDS", encrypted_rows.ENCRYPTED_KINDS - set(layout.CHANGE)):
+    with replaced(encrypted_rows, "ENCRYPTED_KINDS", encrypted_rows.ENCRYPTED_KINDS - set(layout.CHANGE)):
         yield
 
 
-@_mutant(CALM, "repeats a nonce")
+@MUTANTS.register(CALM, "repeats a nonce")
 def repeated_nonce():
     """Nonces follow from what is encrypted, as they would from a position."""
     seal = TableCipher.seal
@@ -60,11 +54,11 @@ def repeated_nonce():
         cipher._random_bytes = lambda count: (len(plain) % 256).to_bytes(count, "little")
         return seal(cipher, plain, associated)
 
-    with patch.object(TableCipher, "seal", sealed):
+    with replaced(TableCipher, "seal", sealed):
         yield
 
 
-@_mutant(CHANGING, "is not under the last key")
+@MUTANTS.register(CHANGING, "is not under the last key")
 def key_used_before_it_is_committed():
     """A leader encrypts with the catalog's newest key, and writes to the log before the schema that names it."""
     propose = HostedReplica._propose_schema
@@ -78,16 +72,16 @@ def key_used_before_it_is_committed():
             hosted.partition.schema = schema
         propose(hosted)
 
-    with patch.object(HostedReplica, "_propose_schema", early):
+    with replaced(HostedReplica, "_propose_schema", early):
         yield
 
 
-@_mutant(stories.replicas_agree)
+@STORY_MUTANTS.register(stories.replicas_agree, "error.getMessage|repairs.repaired")
 def sums_over_ciphertext():
     """Each replica's sum matches its own rows, and no other replica's."""
     with (
-        patch.object(lmdb_store.LmdbStore, "row_sum", lambda store: _stored_sum(store)),
-        patch.object(scrub, "require_intact", lambda *_: None),
+        replaced(lmdb_store.LmdbStore, "row_sum", lambda store: _stored_sum(store)),
+        replaced(scrub, "require_intact", lambda *_: None),
     ):
         yield
 
@@ -99,16 +93,14 @@ def _stored_sum(store):
     return sum(int.from_bytes(value[codec.HEADER_SIZE :][:8], "little") for _, value in rows)
 
 
-@_mutant(stories.disabled_over_restarts)
+@STORY_MUTANTS.register(stories.disabled_over_restarts, "server_errors|oldest_segment")
 def locked_replica_pins_the_log():
     first_needed = trimmer.first_needed
-    with patch.object(
-        trimmer, "first_needed", lambda hosted, *rest: 0 if hosted.locked else first_needed(hosted, *rest)
-    ):
+    with replaced(trimmer, "first_needed", lambda hosted, *rest: 0 if hosted.locked else first_needed(hosted, *rest)):
         yield
 
 
-@_mutant(stories.disabled_while_running)
+@STORY_MUTANTS.register(stories.disabled_while_running, "repairs.repaired")
 def missing_key_is_damage():
     require = ReplicaKeys.require
 
@@ -118,32 +110,32 @@ def missing_key_is_damage():
         return require(keys)
 
     with (
-        patch.object(ReplicaKeys, "require", broken),
-        patch.object(scrub, "may_be_checked", lambda hosted: not (hosted.dropped or hosted.health.is_damaged)),
+        replaced(ReplicaKeys, "require", broken),
+        replaced(scrub, "may_be_checked", lambda hosted: not (hosted.dropped or hosted.health.is_damaged)),
     ):
         yield
 
 
-@_mutant(stories.unreachable)
+@STORY_MUTANTS.register(stories.unreachable, "leader is not None")
 def unreachable_is_disabled():
     refusal = NodeKeys.refusal
-    with patch.object(NodeKeys, "refusal", lambda keys, of: refusal(keys, of) or keys.ring.problem):
+    with replaced(NodeKeys, "refusal", lambda keys, of: refusal(keys, of) or keys.ring.problem):
         yield
 
 
-@_mutant(stories.unreachable)
+@STORY_MUTANTS.register(stories.unreachable, "await get.* is not None")
 def leader_without_keys_stays():
-    with patch.object(Locking, "_make_way", lambda *_: None):
+    with replaced(Locking, "_make_way", lambda *_: None):
         yield
 
 
-@_mutant(stories.follower_without_keys)
+@STORY_MUTANTS.register(stories.follower_without_keys, "live .* < PAST_THE_LOG")
 def deferred_entries_grow_without_bound():
-    with patch.object(Locking, "_bound_deferred", lambda *_: None):
+    with replaced(Locking, "_bound_deferred", lambda *_: None):
         yield
 
 
-@_mutant(stories.prepared_transaction)
+@STORY_MUTANTS.register(stories.prepared_transaction, "in prepared_transaction: .*both")
 def locked_replica_has_no_marks():
     handle = Dispatcher.handle
 
@@ -153,17 +145,17 @@ def locked_replica_has_no_marks():
             return False
         return handle(dispatcher, hosted, responder)
 
-    with patch.object(Dispatcher, "handle", heedless):
+    with replaced(Dispatcher, "handle", heedless):
         yield
 
 
-@_mutant(stories.encrypted_in_place)
+@STORY_MUTANTS.register(stories.encrypted_in_place, "plain_copies")
 def plain_segments_are_reused():
-    with patch.object(Segments, "remove_spares", lambda _: None):
+    with replaced(Segments, "remove_spares", lambda _: None):
         yield
 
 
-@_mutant(CALM, "is not encrypted")
+@MUTANTS.register(CALM, "is not encrypted")
 def plain_log_entries():
-    with patch.object(hosting, "encrypt_payload", lambda payload, _: payload):
+    with replaced(hosting, "encrypt_payload", lambda payload, _: payload):
         yield

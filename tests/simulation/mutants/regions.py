@@ -6,13 +6,12 @@ clocks that step.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator
-from contextlib import AbstractContextManager, contextmanager
+from collections.abc import Iterator
 from typing import Any, Final
-from unittest.mock import patch
 
-from tests.simulation.mutants.replication import Mutant, patched
 from tests.simulation.scenarios.regions import RegionsPlan, run_regions
+from tests.support.mutants.patches import replaced, wrapped
+from tests.support.mutants.registry import Mutants
 from trizone.dynamo.regions import Version
 from trizone.replicator.horizon import Horizon
 from trizone.replicator.link import Link, LinkError
@@ -21,8 +20,9 @@ from trizone.storagenode.state.changes import regional_reads
 from trizone.storagenode.state.partition_clock import PartitionClock
 from trizone.storagenode.state.regional import Regional
 
-REGION_MUTANTS: Final[dict[str, Mutant]] = {}
-REGION_PLANS: Final[dict[str, RegionsPlan]] = {}
+_WRONG_WINNER: Final = "and the last writer left|although it knew of"
+MUTANTS: Final = Mutants(run_regions, seeds=range(1, 21))
+
 
 _CUTS: Final = {"calls refused one way": 4.0, "region cut off": 1.0}
 _CALM: Final = {"hand over": 1.0}
@@ -30,31 +30,24 @@ _CALM: Final = {"hand over": 1.0}
 _SHORT: Final = {"tombstone_seconds": 0.5, "compared": False, "grain": 0.0}
 
 
-def mutant(**plan: Any) -> Callable[[Callable[[], Iterator[None]]], Mutant]:
+def mutant(symptom: str, **plan: Any):
     """Register a mutant with what its runs consist of."""
-
-    def register(function: Callable[[], Iterator[None]]) -> Mutant:
-        name = function.__name__.replace("_", " ")
-        REGION_MUTANTS[name] = contextmanager(function)
-        members = {"seconds": 15.0, "within": _CALM, "pause_between": (0.3, 1.5), "think": (0.01, 0.15), **plan}
-        REGION_PLANS[name] = RegionsPlan(**members)
-        return REGION_MUTANTS[name]
-
-    return register
+    members = {"seconds": 15.0, "within": _CALM, "pause_between": (0.3, 1.5), "think": (0.01, 0.15), **plan}
+    return MUTANTS.register(RegionsPlan(**members), symptom)
 
 
-@mutant(between=_CUTS, lasts=(2.0, 6.0), **_SHORT)
+@mutant(_WRONG_WINNER, between=_CUTS, lasts=(2.0, 6.0), **_SHORT)
 def tombstones_go_one_way() -> Iterator[None]:
     """A tombstone goes once the others have the delete, although they may have sent what it overrules."""
 
     async def nothing(_self: Horizon, *_: Any) -> list[int]:
         return []
 
-    with patched(Horizon, "_settled_there", lambda _: nothing):
+    with replaced(Horizon, "_settled_there", nothing):
         yield
 
 
-@mutant(between=_CUTS, lasts=(2.0, 6.0), **_SHORT)
+@mutant(_WRONG_WINNER, between=_CUTS, lasts=(2.0, 6.0), **_SHORT)
 def tombstones_go_by_the_clock() -> Iterator[None]:
     """A tombstone goes after a while, whoever has the delete."""
 
@@ -65,25 +58,25 @@ def tombstones_go_by_the_clock() -> Iterator[None]:
 
         return round_
 
-    with patched(Horizon, "_collect", make):
+    with wrapped(Horizon, "_collect", make):
         yield
 
 
-@mutant(**_SHORT)
+@mutant(_WRONG_WINNER, **_SHORT)
 def stamps_below_what_came_from_elsewhere() -> Iterator[None]:
     """A leader stamps above its own writes alone, not above those, and deletes, that it took from other regions."""
-    with patched(PartitionClock, "observe_stamp", lambda _: lambda _self, _stamp: None):
+    with replaced(PartitionClock, "observe_stamp", lambda _self, _stamp: None):
         yield
 
 
-@mutant()
+@mutant(r"a change of \S+ on")
 def everything_is_sent_on() -> Iterator[None]:
     """Changes from elsewhere are told to all, too."""
-    with patch.object(regional_reads, "_is_own", lambda _stored: True):
+    with replaced(regional_reads, "_is_own", lambda _stored: True):
         yield
 
 
-@mutant(between={**_CUTS, "kill replicator": 2.0}, compared=False)
+@mutant(_WRONG_WINNER, between={**_CUTS, "kill replicator": 2.0}, compared=False)
 def cursor_before_the_write() -> Iterator[None]:
     """What was sent counts as taken, whatever became of it."""
 
@@ -96,11 +89,12 @@ def cursor_before_the_write() -> Iterator[None]:
 
         return sent
 
-    with patched(Link, "_send", make):
+    with wrapped(Link, "_send", make):
         yield
 
 
 @mutant(
+    _WRONG_WINNER,
     grain=0.5,
     skew=0.0,
     tombstone_seconds=300.0,
@@ -120,11 +114,11 @@ def equal_stamps_are_not_told_apart() -> Iterator[None]:
 
         return stamp_alone
 
-    with patched(Regional, "local_version", make):
+    with wrapped(Regional, "local_version", make):
         yield
 
 
-@mutant()
+@mutant(_WRONG_WINNER)
 def tombstones_count_for_nothing() -> Iterator[None]:
     """What comes in counts against items alone, not against deletes."""
 
@@ -135,31 +129,22 @@ def tombstones_count_for_nothing() -> Iterator[None]:
 
         return of_items
 
-    with patched(Regional, "local_version", make):
+    with wrapped(Regional, "local_version", make):
         yield
 
 
-@mutant(between={"late copies": 3.0, "calls refused one way": 1.0}, lasts=(3.0, 8.0), **_SHORT)
+@mutant(_WRONG_WINNER, between={"late copies": 3.0, "calls refused one way": 1.0}, lasts=(3.0, 8.0), **_SHORT)
 def late_copies_are_taken() -> Iterator[None]:
     """Nobody remembers what was taken of a source."""
+    nothing_taken = replaced(Regional, "taken", lambda _self, _source: 0).checked()
 
     def make(decide: Any) -> Any:
         def decided(self: Regional, *arguments: Any) -> Any:
             self._in_flight.clear()
-            with patch.object(Regional, "taken", lambda _self, _source: 0):
+            with nothing_taken:
                 return decide(self, *arguments)
 
         return decided
 
-    with patched(Regional, "decide", make):
+    with wrapped(Regional, "decide", make):
         yield
-
-
-def finding_seed(name: str, seeds: Iterable[int]) -> int | None:
-    """Return the first of these seeds that finds the mutant, or None."""
-    mutate: Callable[[], AbstractContextManager[object]] = REGION_MUTANTS[name]
-    for seed in seeds:
-        outcome = run_regions(seed, REGION_PLANS[name], mutate)
-        if outcome.violations:
-            return seed
-    return None

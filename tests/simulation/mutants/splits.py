@@ -2,17 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
-from contextlib import contextmanager
 from dataclasses import replace
-from typing import Final, NamedTuple
+from typing import Final
 from unittest.mock import patch
 
 from tests.simulation.harness.shape import Shape
-from tests.simulation.mutants.replication import patched
 from tests.simulation.scenarios import bank, storm
-from tests.simulation.scenarios.scenario import Mutate
 from tests.simulation.scenarios.splits import SECONDS, SPLIT_PAUSE, run_splits
+from tests.support.mutants.patches import replaced, wrapped
+from tests.support.mutants.registry import Mutants
 from trizone.cluster.requests.call import Call, PartitionSplitError
 from trizone.cluster.requests.executor import Executor
 from trizone.cluster.wire import storage_pb2
@@ -39,34 +37,12 @@ _LATE: Final = {"clients": 10, "weights": {"slow way from a router": 1.0}}
 """Many requests are planned before a split and arrive after it."""
 
 
-class SplitMutant(NamedTuple):
-    """`symptom` is part of a violation that it causes."""
-
-    mutate: Mutate
-    plan: storm.Plan | bank.Plan
-    symptom: str
-
-
-MUTANTS: Final[dict[str, SplitMutant]] = {}
+MUTANTS: Final = Mutants(run_splits, seeds=range(1, 31))
 
 
 def mutant(plan, symptom, **changes):
     """Register a mutant with the plan that brings it out."""
-
-    def register(function):
-        MUTANTS[function.__name__] = SplitMutant(contextmanager(function), replace(plan, **changes), symptom)
-        return function
-
-    return register
-
-
-def finding_seed(name: str, seeds: Iterable[int]) -> int | None:
-    """Return the first of these seeds that finds the mutant, or None."""
-    mutate, plan, symptom = MUTANTS[name]
-    for seed in seeds:
-        if any(symptom in text for text in run_splits(seed, plan, mutate).violations):
-            return seed
-    return None
+    return MUTANTS.register(replace(plan, **changes), symptom)
 
 
 @mutant(ITEMS, "is not linearizable")
@@ -76,7 +52,7 @@ def child_opened_empty():
     def without_parent(follow):
         return lambda self, partition, *rest: follow(self, replace(partition, parent=0), *rest)
 
-    with patched(Replicas, "follow", without_parent), patch.object(children.Children, "unopened", lambda *_: []):
+    with wrapped(Replicas, "follow", without_parent), replaced(children.Children, "unopened", lambda *_: []):
         yield
 
 
@@ -87,7 +63,7 @@ def parent_released_before_its_children_are_durable():
     async def secure(_self, children):
         return not any(child.replica.lacks_state for child in children)
 
-    with patch.object(Release, "secure", secure):
+    with replaced(Release, "secure", secure):
         yield
 
 
@@ -102,7 +78,7 @@ def retry_answered_with_an_error():
 
         return changed
 
-    with patched(WriteHandler, "__init__", without_ancestors):
+    with wrapped(WriteHandler, "__init__", without_ancestors):
         yield
 
 
@@ -110,8 +86,8 @@ def retry_answered_with_an_error():
 def retry_done_twice():
     """Children inherit no operation ids."""
     with (
-        patch.object(children, "INHERITED", children.INHERITED - {layout.OPERATION_IDS}),
-        patched(Deduplication, "__init__", lambda initialize: lambda *arguments: initialize(*arguments[:3])),
+        replaced(children, "INHERITED", children.INHERITED - {layout.OPERATION_IDS}),
+        wrapped(Deduplication, "__init__", lambda initialize: lambda *arguments: initialize(*arguments[:3])),
     ):
         yield
 
@@ -123,7 +99,7 @@ def key_accepted_by_both_children():
     def sealed_only(check):
         return lambda request, keys, split: split and check(request, keys, split)
 
-    with patched(refusals, "range_refusal", sealed_only), _redirected(storage_pb2.Writes):
+    with wrapped(refusals, "range_refusal", sealed_only), _redirected(storage_pb2.Writes):
         yield
 
 
@@ -144,7 +120,7 @@ def scan_skips_the_right_child():
 
         return changed
 
-    with patched(Executor, "call", left_only):
+    with wrapped(Executor, "call", left_only):
         yield
 
 
@@ -152,8 +128,8 @@ def scan_skips_the_right_child():
 def transaction_half_applied():
     """Children inherit no marks, so a commit finds nothing to do there."""
     with (
-        patch.object(children, "INHERITED", children.INHERITED - {layout.PENDING}),
-        patch.object(range_copy.RangeCopy, "verify", lambda _: None),
+        replaced(children, "INHERITED", children.INHERITED - {layout.PENDING}),
+        replaced(range_copy.RangeCopy, "verify", lambda _: None),
     ):
         yield
 
@@ -161,7 +137,7 @@ def transaction_half_applied():
 @mutant(TRANSACTIONS, "items stay marked")
 def marks_left_behind():
     """Both children get all marks, and the outcome reaches only the owner of each key."""
-    with patch.object(range_copy, "KEYED", range_copy.KEYED - {layout.PENDING}), patch.dict(layout.ROW_KEY_OFFSETS):
+    with replaced(range_copy, "KEYED", range_copy.KEYED - {layout.PENDING}), patch.dict(layout.ROW_KEY_OFFSETS):
         del layout.ROW_KEY_OFFSETS[layout.PENDING]
         yield
 
@@ -194,7 +170,7 @@ def child_shard_read_before_its_parents_end():
     def within_partition(parent_id):
         return lambda shard, stream, partition, _first: parent_id(shard, stream, partition, -1)
 
-    with patched(shards, "_parent_id", within_partition):
+    with wrapped(shards, "_parent_id", within_partition):
         yield
 
 
@@ -207,9 +183,9 @@ def _inherited_as(prefix, value):
 
         return batch_of
 
-    return patched(children, "birth_batch", changed)
+    return wrapped(children, "birth_batch", changed)
 
 
 def _redirected(kind):
     follows_key = Call.follows_key.fget
-    return patch.object(Call, "follows_key", property(lambda call: follows_key(call) or type(call.operation) is kind))
+    return replaced(Call, "follows_key", property(lambda call: follows_key(call) or type(call.operation) is kind))

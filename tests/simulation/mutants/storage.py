@@ -6,12 +6,23 @@ from collections.abc import Callable, Iterator
 from contextlib import closing
 from dataclasses import replace
 from typing import Any, Final
-from unittest.mock import patch
 
 from tests.simulation.harness.shape import TRIMMING, Shape
 from tests.simulation.harness.stores import WatchedStores
-from tests.simulation.mutants.replication import CRASHES, ELECTIONS, LOSSES, SPLITS, mutant, patched
+from tests.simulation.mutants.replication import (
+    CRASHES,
+    ELECTIONS,
+    FORGOTTEN_OPERATION,
+    FORGOTTEN_VOTE,
+    LOSSES,
+    LOST_ENTRY,
+    SPLITS,
+    UNEQUAL_REPLICAS,
+    WRONG_ANSWER,
+    mutant,
+)
 from tests.simulation.scenarios.storm import Features
+from tests.support.mutants.patches import replaced, wrapped
 from trizone.dynamo.table import encode_table
 from trizone.replication.messages import Entry
 from trizone.storagenode.feeds.propagation import IndexSender
@@ -31,6 +42,8 @@ from trizone.storagenode.storage.lmdb_restoration import LmdbRestoration
 from trizone.storagenode.storage.lmdb_store import LmdbStore
 from trizone.storagenode.storage.snapshot_manifest import Manifest
 
+_DAMAGED_STORE: Final = f"DB: |nothing had damaged them|is still damaged|{UNEQUAL_REPLICAS}"
+_WRONG_INDEX: Final = r"applied index rows twice|^index \S+ .* at "
 TRIMS: Final = Shape(partitions=1, settings={**TRIMMING, "log_keep_seconds": 0.5})
 _RESTARTS: Final = {"kill all nodes": 3.0, "power loss everywhere": 3.0, **ELECTIONS}
 
@@ -38,21 +51,21 @@ _RESTARTS: Final = {"kill all nodes": 3.0, "power loss everywhere": 3.0, **ELECT
 # --- the log ---
 
 
-@mutant(_RESTARTS, shape=TRIMS)
+@mutant(FORGOTTEN_VOTE, _RESTARTS, shape=TRIMS)
 def trim_drops_the_vote() -> Iterator[None]:
     """A new segment begins without the epochs and votes of the partitions."""
 
     def without(record_type: int, *arguments: Any) -> bytes:
         return b"" if record_type == records.HARD_STATE else records.frame_record(record_type, *arguments)
 
-    with patch("trizone.storagenode.log.index.frame_record", without):
+    with replaced("trizone.storagenode.log.index", "frame_record", without):
         yield
 
 
-@mutant({"witness forgets what it could not sync": 1.0}, clients=20, think=(0.02, 0.2), pause=(2.0, 5.0))
+@mutant(LOST_ENTRY, {"witness forgets what it could not sync": 1.0}, clients=20, think=(0.02, 0.2), pause=(2.0, 5.0))
 def count_the_tail_before_it_is_synced() -> Iterator[None]:
     """What a start finds at the end of the log counts, whether it is on the disk or was only about to get there."""
-    with patched(FrameFiles, "rewrite_tail", lambda _: lambda _self, _found: None):
+    with replaced(FrameFiles, "rewrite_tail", lambda _self, _found: None):
         yield
 
 
@@ -69,10 +82,11 @@ def _after_placing(change: Callable[[LmdbStore], None]) -> Any:
 
         return placed
 
-    return patched(LmdbRestoration, "swap", make)
+    return wrapped(LmdbRestoration, "swap", make)
 
 
 @mutant(
+    FORGOTTEN_OPERATION,
     {**LOSSES, "power loss": 4.0, "isolate": 2.0, "stopped process": 2.0, "slow network": 4.0, "hand over": 3.0},
     shape=TRIMS,
     clients=10,
@@ -92,7 +106,12 @@ def operation_ids_left_out_of_a_snapshot() -> Iterator[None]:
         yield
 
 
-@mutant({**CRASHES, "power loss everywhere": 4.0, "isolate": 2.0}, shape=TRIMS, clients=10)
+@mutant(
+    f"{UNEQUAL_REPLICAS}|{WRONG_ANSWER}",
+    {**CRASHES, "power loss everywhere": 4.0, "isolate": 2.0},
+    shape=TRIMS,
+    clients=10,
+)
 def snapshot_without_its_position() -> Iterator[None]:
     """A snapshot is said to reach to where the log is when it is done, not to where its copy was taken."""
 
@@ -103,17 +122,17 @@ def snapshot_without_its_position() -> Iterator[None]:
 
         return written
 
-    with patched(SnapshotCopier, "_write_snapshot", make):
+    with wrapped(SnapshotCopier, "_write_snapshot", make):
         yield
 
 
 # --- stops ---
 
 
-@mutant({"stop, then power loss": 4.0, "isolate": 2.0, "two sides": 1.0}, clients=10)
+@mutant(_DAMAGED_STORE, {"stop, then power loss": 4.0, "isolate": 2.0, "two sides": 1.0}, clients=10)
 def clean_file_before_the_sync() -> Iterator[None]:
     """A node that stops says that its stores are whole before they are on the disk."""
-    with patched(Replicas, "sync", lambda _: lambda _self: None), patched(WatchedStores, "open", _checking_the_tree):
+    with replaced(Replicas, "sync", lambda _self: None), wrapped(WatchedStores, "open", _checking_the_tree):
         yield
 
 
@@ -132,27 +151,29 @@ def _checking_the_tree(open_store: Any) -> Any:
 _POWER_CUTS: Final = {"power loss": 4.0, "power loss everywhere": 3.0, "kill node": 2.0}
 
 
-@mutant(_POWER_CUTS, clients=10)
+@mutant(_DAMAGED_STORE, _POWER_CUTS, clients=10)
 def checkpoint_before_the_sync() -> Iterator[None]:
     """A store records a state whose pages are not on the disk."""
     with (
-        patched(Checkpoints, "_sync_file", lambda _: lambda _self: None),
-        patch.object(record, "read_roots", lambda *_: b""),
+        replaced(Checkpoints, "_sync_file", lambda _self: None),
+        replaced(record, "read_roots", lambda *_: b""),
     ):
         yield
 
 
-@mutant(_POWER_CUTS, clients=10)
+@mutant(_DAMAGED_STORE, _POWER_CUTS, clients=10)
 def checkpoint_without_a_rollback() -> Iterator[None]:
     """After a power cut, a store that has a checkpoint is used as it is."""
-    with patch.object(record, "write_metas", lambda *_: None):
+    with replaced(record, "write_metas", lambda *_: None):
         yield
 
 
 # --- schemas and indexes ---
 
 
-@mutant({**SPLITS, **CRASHES}, features=Features(indexed=True, reshaped=True))
+@mutant(
+    "was applied before|differ in their schema", {**SPLITS, **CRASHES}, features=Features(indexed=True, reshaped=True)
+)
 def apply_reads_the_catalog() -> Iterator[None]:
     """A new schema takes effect as the catalog has it by then, not as the log says."""
 
@@ -169,7 +190,7 @@ def apply_reads_the_catalog() -> Iterator[None]:
 
         return applied
 
-    with patched(HostedReplica, "_apply", make):
+    with wrapped(HostedReplica, "_apply", make):
         yield
 
 
@@ -177,7 +198,7 @@ def _is_schema(entry: Entry) -> bool:
     return bool(entry.payload) and isinstance(commands.decode(entry.payload), commands.SchemaCommand)
 
 
-@mutant({**SPLITS, "slow network": 3.0, "slow machine": 3.0}, features=Features(indexed=True))
+@mutant(_WRONG_INDEX, {**SPLITS, "slow network": 3.0, "slow machine": 3.0}, features=Features(indexed=True))
 def put_after_delete_by_a_stopped_propagator() -> Iterator[None]:
     """A partition of an index takes whatever comes, though it has taken something later of the same source."""
 
@@ -192,11 +213,11 @@ def put_after_delete_by_a_stopped_propagator() -> Iterator[None]:
 
         return decided
 
-    with patched(IndexRows, "decide", make):
+    with wrapped(IndexRows, "decide", make):
         yield
 
 
-@mutant({**SPLITS, **CRASHES}, features=Features(reshaped=True))
+@mutant(_WRONG_INDEX, {**SPLITS, **CRASHES}, features=Features(reshaped=True))
 def backfill_outside_of_the_log() -> Iterator[None]:
     """A new index is filled by sending what the table holds, without entries of the table's own log."""
 
@@ -205,5 +226,5 @@ def backfill_outside_of_the_log() -> Iterator[None]:
             self._queue.touch(key, stored, self.hosted.partition.applied.position, self._route)
         return encode_touch(self.index_table, [], b"", done=True)
 
-    with patched(IndexSender, "fill_step", lambda _: fill):
+    with replaced(IndexSender, "fill_step", fill):
         yield

@@ -1,13 +1,14 @@
-"""Ways in which transactions could be wrong. The simulation must find each of them, with few seeds of its `PLANS`."""
+"""Ways in which transactions could be wrong. The simulation must find each of them, with few seeds of its plan."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Sequence
-from contextlib import AbstractContextManager, contextmanager
+from collections.abc import Iterator, Sequence
+from contextlib import nullcontext
 from typing import Any, Final
-from unittest.mock import patch
 
 from tests.simulation.scenarios.bank import Plan, run_bank
+from tests.support.mutants.patches import replaced
+from tests.support.mutants.registry import Mutants
 from trizone.cluster import ledger
 from trizone.cluster.ledger import ItemLocation
 from trizone.cluster.settlement import finish_calls
@@ -23,29 +24,16 @@ from trizone.storagenode.state.transactions.marks import Marks
 from trizone.storagenode.state.transactions.tokens import Tokens
 from trizone.storagenode.state.writes.pipeline import WriteRun
 
-MUTANTS: dict[str, Callable[[], AbstractContextManager[None]]] = {}
+_NOT_ATOMIC: Final = "not serializable|not linearizable|the accounts hold|accounts were touched|happened on one side"
+MUTANTS: Final = Mutants(run_bank, seeds=range(1, 13))
 
 
-_DEFAULT: Final = Plan(seconds=20)
+USUAL: Final = Plan(seconds=20)
 _SLOW: Final = Plan(seconds=20, clients=8, think=(0.0, 0.05), weights={"slow way from a router": 1.0}, pause=(0.2, 1.0))
 """Messages of one request come at very different times."""
-PLANS: Final[dict[str, Plan]] = {"reads_of_one_look": _SLOW, "reads_that_ignore_marks": _SLOW}
 
 
-def finding_seed(name: str, seeds: Iterable[int]) -> int | None:
-    """Return the first of these seeds that finds the mutant, or None."""
-    for seed in seeds:
-        if run_bank(seed, PLANS.get(name, _DEFAULT), MUTANTS[name]).violations:
-            return seed
-    return None
-
-
-def _mutant(function: Callable[[], Iterator[None]]) -> Callable[[], Iterator[None]]:
-    MUTANTS[function.__name__] = contextmanager(function)
-    return function
-
-
-@_mutant
+@MUTANTS.register(USUAL, "was answered, and is not there|not serializable|not linearizable")
 def answer_before_the_parts_have_applied() -> Iterator[None]:
     """The client is told once the ledger says committed."""
 
@@ -53,11 +41,11 @@ def answer_before_the_parts_have_applied() -> Iterator[None]:
         for call in finish_calls(self._context.catalog.topology, attempt, items, commit=True):
             self._executor.submit(call, lambda _: None)
 
-    with patch.object(Coordinator, "_finish", finish_later):
+    with replaced(Coordinator, "_finish", finish_later):
         yield
 
 
-@_mutant
+@MUTANTS.register(USUAL, _NOT_ATOMIC)
 def commit_what_recovery_has_cancelled() -> Iterator[None]:
     """The coordinator does not heed that the ledger refuses to commit."""
     commit = Coordinator._commit
@@ -65,11 +53,11 @@ def commit_what_recovery_has_cancelled() -> Iterator[None]:
     async def commit_anyway(self: Coordinator, *arguments: Any) -> None:
         await commit(self, *arguments)
 
-    with patch.object(Coordinator, "_commit", commit_anyway):
+    with replaced(Coordinator, "_commit", commit_anyway):
         yield
 
 
-@_mutant
+@MUTANTS.register(_SLOW, "saw .*, in all|not serializable")
 def reads_that_ignore_marks() -> Iterator[None]:
     """Only versions are compared."""
 
@@ -81,35 +69,36 @@ def reads_that_ignore_marks() -> Iterator[None]:
                 read.marked = False
         return judge_reads(parts, first, second)
 
-    with patch.object(transaction_reads, "judge_reads", judge):
+    with replaced(transaction_reads, "judge_reads", judge):
         yield
 
 
-@_mutant
+@MUTANTS.register(_SLOW, "saw .*, in all|not serializable")
 def reads_of_one_look() -> Iterator[None]:
     """The second look is left out."""
 
     def judge(parts: Sequence[Part[Read]], first: Sequence[storage_pb2.Reply], _: Sequence[storage_pb2.Reply]) -> Any:
         return judge_reads(parts, first, [])
 
-    with patch.object(transaction_reads, "judge_reads", judge):
+    with replaced(transaction_reads, "judge_reads", judge):
         yield
 
 
-@_mutant
+@MUTANTS.register(USUAL, _NOT_ATOMIC)
 def marks_that_single_writes_ignore() -> Iterator[None]:
     """A put or update goes through a mark."""
     add = WriteRun._add
+    no_marks = replaced(Marks, "current", lambda *_: (None, 0)).checked()
 
     def heedless(self: WriteRun, call: Any) -> Any:
-        with patch.object(Marks, "current", _current if call.transaction else lambda *_: (None, 0)):
+        with nullcontext() if call.transaction else no_marks:
             return add(self, call)
 
-    with patch.object(WriteRun, "_add", heedless):
+    with replaced(WriteRun, "_add", heedless):
         yield
 
 
-@_mutant
+@MUTANTS.register(USUAL, _NOT_ATOMIC)
 def marks_lost_at_failover() -> Iterator[None]:
     """A replica that is opened again, or loses leadership, forgets the marks."""
     load, abandon = Marks.__init__, PartitionMachine.abandon
@@ -123,13 +112,13 @@ def marks_lost_at_failover() -> Iterator[None]:
         self.items.marks.applied.clear()
 
     with (
-        patch.object(Marks, "__init__", load_none),
-        patch.object(PartitionMachine, "abandon", abandon_all),
+        replaced(Marks, "__init__", load_none),
+        replaced(PartitionMachine, "abandon", abandon_all),
     ):
         yield
 
 
-@_mutant
+@MUTANTS.register(USUAL, _NOT_ATOMIC)
 def tokens_that_are_forgotten() -> Iterator[None]:
     """Every try of a client is a transaction of its own."""
     identity_of = transact_write_items.identity_of
@@ -137,21 +126,22 @@ def tokens_that_are_forgotten() -> Iterator[None]:
     def anew(context: RequestContext, _token: str | None, payload: object) -> TransactionIdentity:
         return identity_of(context, context.random.bytes(8).hex(), payload)
 
-    with patch.object(transact_write_items, "identity_of", anew):
+    with replaced(transact_write_items, "identity_of", anew):
         yield
 
 
-@_mutant
+@MUTANTS.register(USUAL, "on duty|not serializable")
 def checks_that_hold_nothing() -> Iterator[None]:
     """A condition check holds when its part is prepared, and nobody hinders others from making it false since."""
 
     decide = WriteRun.decide
+    no_marks_of_checks = replaced(Marks, "current", _unless_checked).checked()
 
     def heedless(self: WriteRun, first: int) -> Any:
-        with patch.object(Marks, "current", _unless_checked):
+        with no_marks_of_checks:
             return decide(self, first)
 
-    with patch.object(WriteRun, "decide", heedless):
+    with replaced(WriteRun, "decide", heedless):
         yield
 
 
@@ -163,15 +153,15 @@ def _unless_checked(marks: Marks, key: bytes) -> tuple[Mark | None, int]:
     return (None, since) if mark is not None and mark.on_commit is OnCommit.NOTHING else (mark, since)
 
 
-@_mutant
+@MUTANTS.register(USUAL, _NOT_ATOMIC)
 def tokens_that_one_partition_forgets() -> Iterator[None]:
     """A transaction within one partition is done again when its token comes again."""
-    with patch.object(Tokens, "find", lambda _self, _transaction, _now: None):
+    with replaced(Tokens, "find", lambda _self, _transaction, _now: None):
         yield
 
 
-@_mutant
+@MUTANTS.register(USUAL, _NOT_ATOMIC)
 def tokens_that_the_ledger_forgets() -> Iterator[None]:
     """A transaction over partitions may begin again as soon as it is done."""
-    with patch.object(ledger, "ROW_MS", -120_000):
+    with replaced(ledger, "ROW_MS", -120_000):
         yield

@@ -2,16 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
-from contextlib import contextmanager
 from dataclasses import replace
-from typing import Final, NamedTuple
-from unittest.mock import patch
+from typing import Final
 
 from tests.simulation.harness.shape import Shape
-from tests.simulation.mutants.replication import patched
-from tests.simulation.scenarios.scenario import Mutate
 from tests.simulation.scenarios.triggers import TriggersPlan, run_triggers
+from tests.support.mutants.patches import replaced, wrapped
+from tests.support.mutants.registry import Mutants
 from trizone.cluster.consumer.lease import Lease
 from trizone.cluster.consumer.progress_table import ProgressTable
 from trizone.cluster.consumer.shard_worker import ShardWorker
@@ -32,35 +29,12 @@ SPLITTING: Final = TriggersPlan(
 KILLS: Final = replace(SPLITTING, seconds=12.0, weights={"kill router": 1.0}, pause=(1.0, 4.0), update_pause=3.0)
 
 
-class TriggerMutant(NamedTuple):
-    """`symptom` is part of a violation that it causes."""
-
-    mutate: Mutate
-    plan: TriggersPlan
-    symptom: str
-
-
-MUTANTS: Final[dict[str, TriggerMutant]] = {}
+MUTANTS: Final = Mutants(run_triggers, seeds=range(1, 31))
 
 
 def mutant(plan, symptom, **options):
     """Register a mutant with the plan and the mapping's options that bring it out."""
-
-    def register(function):
-        with_options = replace(plan, mappings=({**plan.mappings[0], **options},))
-        MUTANTS[function.__name__] = TriggerMutant(contextmanager(function), with_options, symptom)
-        return function
-
-    return register
-
-
-def finding_seed(name: str, seeds: Iterable[int]) -> int | None:
-    """Return the first of these seeds that finds the mutant, or None."""
-    mutate, plan, symptom = MUTANTS[name]
-    for seed in seeds:
-        if any(symptom in text for text in run_triggers(seed, plan, mutate).violations):
-            return seed
-    return None
+    return MUTANTS.register(replace(plan, mappings=({**plan.mappings[0], **options},)), symptom)
 
 
 def _checkpoint(position):
@@ -74,7 +48,7 @@ def _checkpoint(position):
 
         return changed
 
-    return patched(ShardWorker, "_advance", moved)
+    return wrapped(ShardWorker, "_advance", moved)
 
 
 @mutant(KILLS, "was missed")
@@ -103,13 +77,13 @@ def next_round_before_the_checkpoint_is_stored():
         if not self.is_held:
             await self._next_save.wait()
 
-    with patch.object(Lease, "saved", saved):
+    with replaced(Lease, "saved", saved):
         yield
 
 
 @mutant(SPLITTING, "out of order")
 def child_before_its_parent():
-    with patch.object(ShardCursor, "ready", ShardCursor.unfinished):
+    with replaced(ShardCursor, "ready", ShardCursor.unfinished):
         yield
 
 
@@ -124,7 +98,7 @@ def closed_shard_taken_for_finished():
 
         return changed
 
-    with patched(ShardCursor, "update", hasty):
+    with wrapped(ShardCursor, "update", hasty):
         yield
 
 
@@ -140,7 +114,7 @@ def child_starts_at_its_head():
 
         return changed
 
-    with patched(ShardCursor, "update", from_latest):
+    with wrapped(ShardCursor, "update", from_latest):
         yield
 
 
@@ -156,7 +130,7 @@ def finished_parent_forgotten():
 
         return changed
 
-    with patched(ShardCursor, "update", forgetful):
+    with wrapped(ShardCursor, "update", forgetful):
         yield
 
 
@@ -165,9 +139,15 @@ def lease_without_an_owner():
     """Every router takes the lease at once, and every save succeeds."""
 
     def unconditional(put):
-        return lambda self, progress, *_: put(self, progress, "attribute_exists(version) OR attribute_not_exists(body)")
+        async def changed(self, progress, *_):
+            return await put(self, progress, "attribute_exists(version) OR attribute_not_exists(body)")
 
-    with patched(ProgressTable, "_put_progress", unconditional), patch("trizone.cluster.consumer.lease.TAKEOVER_S", -9):
+        return changed
+
+    with (
+        wrapped(ProgressTable, "_put_progress", unconditional),
+        replaced("trizone.cluster.consumer.lease", "TAKEOVER_S", -9),
+    ):
         yield
 
 
@@ -178,7 +158,7 @@ def lanes_by_record_instead_of_item():
             [batches.Record(*(e.sequence, e.time_ms, at, e.json)) for at, e in enumerate(records)], count
         )
 
-    with patch("trizone.cluster.consumer.shard_worker.lanes", by_time):
+    with replaced("trizone.cluster.consumer.shard_worker", "lanes", by_time):
         yield
 
 
@@ -192,7 +172,7 @@ def attempts_counted_wrongly():
 
         return changed
 
-    with patched(Delivery, "after", forgetful):
+    with wrapped(Delivery, "after", forgetful):
         yield
 
 
@@ -201,7 +181,7 @@ def records_dropped_without_a_failure_record():
     async def forget(*_):
         pass
 
-    with patch.object(ProgressTable, "add_failure", forget):
+    with replaced(ProgressTable, "add_failure", forget):
         yield
 
 
@@ -214,5 +194,5 @@ def filters_ignored():
 
         return changed
 
-    with patched(Term, "__init__", unfiltered):
+    with wrapped(Term, "__init__", unfiltered):
         yield

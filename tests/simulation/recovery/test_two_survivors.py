@@ -7,10 +7,14 @@ import pytest
 
 from tests.simulation.checkers.liveness import liveness_violations
 from tests.simulation.harness.snapshot_cluster import run
-from tests.simulation.mutants.survivors import source_ignores_the_askers_commit, source_ignores_the_commits_epoch
 from tests.simulation.recovery.survivors import SETTINGS, Scene, Survivors, judge
+from tests.support.mutants.patches import replaced, wrapped
+from tests.support.mutants.registry import Mutants
+from tests.support.mutants.suites import MutantTests
 from tests.support.tiers import tiered
 from tests.support.waiting import until
+from trizone.replication.effects import NOTHING
+from trizone.replication.snapshots import SnapshotRules
 
 STORES = ("intact", "lost", "flipped", "flipped, known", "known, lost")
 LOGS = ("equal", "X longer", "Y longer", "Y far behind", "Y diverged", "Y diverged early")
@@ -43,18 +47,28 @@ def test_they_serve_or_say_why_they_cannot(state):
     judge(state)
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize(
-    ("mutant", "state", "finding"),
-    [
-        (source_ignores_the_askers_commit, Survivors(), "it stalls"),
-        (source_ignores_the_askers_commit, Survivors(store="known, lost"), "it stalls"),
-        (source_ignores_the_commits_epoch, Survivors(logs="Y diverged early"), "diverged entry|acknowledged"),
-    ],
+MUTANTS = Mutants(lambda _, state: judge(state))
+_IGNORED_COMMIT = replaced(SnapshotRules, "peer_committed", lambda *_: NOTHING)
+"""A replica that has the entries for a peer's snapshot never learns that they are committed."""
+MUTANTS.add("source ignores the asker's commit", Survivors(), "it stalls", _IGNORED_COMMIT)
+MUTANTS.add(
+    "source with a lost store ignores the asker's commit", Survivors(store="known, lost"), "it stalls", _IGNORED_COMMIT
 )
-def test_a_broken_rule_is_found(mutant, state, finding):
-    with mutant(), pytest.raises(AssertionError, match=finding):
-        judge(state)
+
+
+@MUTANTS.register(Survivors(logs="Y diverged early"), "diverged entry|acknowledged")
+def source_ignores_the_commits_epoch():
+    """A replica commits whichever entry it has at the position that a peer names."""
+
+    def make(committed):
+        return lambda rules, position, _, *rest: committed(rules, position, rules._state.epoch_at(position) or 0, *rest)
+
+    with wrapped(SnapshotRules, "peer_committed", make):
+        yield
+
+
+class TestMutants(MutantTests):
+    mutants = MUTANTS
 
 
 @pytest.mark.slow
@@ -65,7 +79,7 @@ def test_the_liveness_checker_finds_the_stall(is_broken):
         world.cluster.auto_admin.start()
         assert bool(await liveness_violations(world.cluster)) == is_broken
 
-    with source_ignores_the_askers_commit() if is_broken else nullcontext():
+    with _IGNORED_COMMIT if is_broken else nullcontext():
         run(5, story, **SETTINGS)
 
 

@@ -1,12 +1,11 @@
 """Two owners of one region's journal campaign in the same epoch."""
 
 import asyncio
-from contextlib import nullcontext
 from types import SimpleNamespace
 
-import pytest
-
-from tests.simulation.mutants.strong import ANY_GENERATION
+from tests.support.mutants.patches import edited
+from tests.support.mutants.registry import Mutants
+from tests.support.mutants.suites import CheapMutantTests
 from tests.support.simulated.machine import SimulatedClock
 from tests.support.simulated.virtual_loop import run_virtual
 from trizone.dynamo.table import Journal
@@ -42,12 +41,14 @@ class Owner:
     def run(self, work):
         self.tasks.append(asyncio.ensure_future(work()))
 
+    def is_congested(self, _region):
+        return False
+
     def leader_changed(self):
         pass
 
 
-@pytest.mark.parametrize(("mutate", "leaders"), [(nullcontext, [2]), (ANY_GENERATION.applied, [1, 2])])
-def test_a_deposed_owner_does_not_count_the_votes_of_its_successor(mutate, leaders):
+def test_a_deposed_owner_does_not_count_the_votes_of_its_successor():
     found = []
 
     async def story():
@@ -62,6 +63,18 @@ def test_a_deposed_owner_does_not_count_the_votes_of_its_successor(mutate, leade
         for owner in (deposed, successor, east, west):
             owner.tasks[0].cancel()
 
-    with mutate():
-        run_virtual(story())
-    assert found == leaders
+    run_virtual(story())
+    assert found == [2], f"the leaders are {found}"
+
+
+MUTANTS = Mutants()
+MUTANTS.add(
+    "count the votes of any generation",
+    test_a_deposed_owner_does_not_count_the_votes_of_its_successor,
+    r"the leaders are \[1, 2\]",
+    edited(JournalVoter, "receive", "message.generation != self._generation", "False"),
+)
+
+
+class TestMutants(CheapMutantTests):
+    mutants = MUTANTS

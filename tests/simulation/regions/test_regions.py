@@ -5,9 +5,10 @@ from __future__ import annotations
 import pytest
 
 from tests.simulation.harness.seeds import REGIONS_FAILED, for_seed, fresh_seeds
-from tests.simulation.mutants.regions import REGION_MUTANTS, REGION_PLANS, finding_seed
+from tests.simulation.mutants.regions import MUTANTS
 from tests.simulation.scenarios.regions import RegionsPlan, run_regions
-from tests.support.tiers import distinct, tiered
+from tests.support.mutants.suites import MutantTests
+from tests.support.tiers import tiered
 
 pytestmark = pytest.mark.extended
 
@@ -43,14 +44,12 @@ def test_the_same_seed_gives_the_same_trace() -> None:
     assert first.trace.text() == second.trace.text()
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize("name", REGION_MUTANTS)
-def test_a_broken_rule_is_found(name, mutant_seeds):
-    assert finding_seed(name, mutant_seeds(20))
+class TestMutants(MutantTests):
+    mutants = MUTANTS
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("name", distinct(REGION_PLANS))
-def test_without_its_mutant_a_plan_of_regions_finds_nothing(name: str) -> None:
-    outcome = run_regions(1, REGION_PLANS[name])
+@pytest.mark.parametrize("plan", MUTANTS.plans())
+def test_without_its_mutant_a_plan_of_regions_finds_nothing(plan):
+    outcome = run_regions(1, plan)
     assert not outcome.violations, outcome.report()

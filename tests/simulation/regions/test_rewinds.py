@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from tests.simulation.mutants.stamps import STAMP_MUTANTS
+from tests.support.mutants.patches import replaced
+from tests.support.mutants.registry import Mutants
+from tests.support.mutants.suites import CheapMutantTests
 from tests.support.samples import transactions
 from tests.support.samples.partition import NOW_MS, Leader, item, key, put
 from tests.support.samples.regional import EAST, WEST, append, global_table, row, tombstones
@@ -12,6 +14,7 @@ from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.codec import header_of, make_stamp, stamp_milliseconds
 from trizone.dynamo.regions import number_of
 from trizone.storagenode.state.changes import regional_reads
+from trizone.storagenode.state.clock_history import ClockHistory, encode_floor
 from trizone.storagenode.state.commands.regions import Tombstone, encode_tombstones
 from trizone.storagenode.state.partition import PartitionMachine, Propose
 from trizone.storagenode.state.regional import AHEAD
@@ -143,19 +146,57 @@ def test_a_region_has_not_settled_a_change_that_waits_behind_a_future_one(east):
     assert 0 < settled < header_of(east.store.get(key("b", 1))).stamp
 
 
-FINDERS = {
-    "future stamps advance the clock": test_a_future_stamp_stays_with_its_item,
-    "writes get the clock's stamp": test_a_future_stamp_stays_with_its_item,
-    "writes in flight get the clock's stamp": test_a_future_stamp_stays_with_its_item,
-    "no floor": test_a_write_beats_a_tombstone_that_only_another_region_still_has,
-    "ages ignore rewinds": test_tokens_and_ledger_rows_age_from_the_rewind,
-    "ids ignore rewinds": test_operation_ids_age_from_the_rewind,
-    "every rewind was right": test_a_short_time_in_the_past_forgets_nothing,
-    "settling ignores rewinds": test_a_region_has_not_settled_a_change_that_waits_behind_a_future_one,
-}
+_STATE = "trizone.storagenode.state"
+MUTANTS = Mutants(lambda _, test: test(Leader(table=TABLE)))
+MUTANTS.add(
+    "future stamps advance the clock",
+    test_a_future_stamp_stays_with_its_item,
+    "stamp_milliseconds.* == NOW_MS",
+    replaced(f"{_STATE}.regional", "_is_ahead", lambda *_: False),
+)
+MUTANTS.add(
+    "writes get the clock's stamp",
+    test_a_future_stamp_stays_with_its_item,
+    "stamp > FUTURE",
+    replaced(f"{_STATE}.applying", "stamped_above", lambda _key, written, *_: written),
+)
+MUTANTS.add(
+    "writes in flight get the clock's stamp",
+    test_a_future_stamp_stays_with_its_item,
+    "lost == 1",
+    replaced(f"{_STATE}.items", "stamped_above", lambda _key, written, *_: written),
+)
+MUTANTS.add(
+    "no floor",
+    test_a_write_beats_a_tombstone_that_only_another_region_still_has,
+    "stamp > stamp",
+    replaced(f"{_STATE}.partition_clock", "encode_floor", lambda _: encode_floor(0)),
+)
+MUTANTS.add(
+    "ages ignore rewinds",
+    test_tokens_and_ledger_rows_age_from_the_rewind,
+    "assert _written_ms",
+    replaced(f"{_STATE}.clock_history.ClockHistory", "ages_from", lambda _, _at, time_ms, _now: time_ms),
+)
+MUTANTS.add(
+    "ids ignore rewinds",
+    test_operation_ids_age_from_the_rewind,
+    "assert is_executed",
+    replaced(f"{_STATE}.writes.operation_ids.OperationIds", "_follow_rewind", lambda *_: None),
+)
+MUTANTS.add(
+    "every rewind was right",
+    test_a_short_time_in_the_past_forgets_nothing,
+    "assert not is_executed",
+    replaced(f"{_STATE}.clock_history", "is_future", lambda *_: True),
+)
+MUTANTS.add(
+    "settling ignores rewinds",
+    test_a_region_has_not_settled_a_change_that_waits_behind_a_future_one,
+    "0 < settled <",
+    replaced(f"{_STATE}.changes.regional_reads", "load_history", lambda _: ClockHistory()),
+)
 
 
-@pytest.mark.parametrize("name", FINDERS)
-def test_a_broken_rule_is_found(name):
-    with STAMP_MUTANTS[name](), pytest.raises(AssertionError):
-        FINDERS[name](Leader(table=TABLE))
+class TestMutants(CheapMutantTests):
+    mutants = MUTANTS

@@ -5,8 +5,9 @@ from __future__ import annotations
 import pytest
 
 from tests.simulation.harness.seeds import STRONG_FAILED, for_seed, fresh_seeds
-from tests.simulation.mutants.strong import STRONG_MUTANTS, finding_seed
+from tests.simulation.mutants.strong import MUTANTS
 from tests.simulation.scenarios.strong import StrongPlan, draw_strong, run_strong
+from tests.support.mutants.suites import MutantTests
 from tests.support.tiers import tiered
 
 
@@ -23,18 +24,5 @@ def test_the_same_seed_gives_the_same_trace():
     assert first.trace.text() == second.trace.text()
 
 
-@pytest.mark.parametrize("name", STRONG_MUTANTS)
-def test_every_mutant_still_fits_the_source(name):
-    edit = STRONG_MUTANTS[name]
-    original = getattr(edit.owner, edit.name)
-    with edit.applied():
-        assert getattr(edit.owner, edit.name) is not original
-
-
-@pytest.mark.slow
-@pytest.mark.parametrize("name", STRONG_MUTANTS)
-def test_every_broken_rule_is_found_by_a_seed_that_passes_without_it(name, mutant_seeds):
-    found = finding_seed(name, mutant_seeds(30))
-    assert found, f"{name}: not found"
-    outcome = run_strong(found, STRONG_MUTANTS[name].plan)
-    assert not outcome.violations, outcome.report()
+class TestMutants(MutantTests):
+    mutants = MUTANTS

@@ -9,12 +9,15 @@ import pytest
 
 from tests.simulation.faults.splits import order_split
 from tests.simulation.harness.linked_regions import EAST, TABLE, WEST, run
-from tests.simulation.mutants.stamps import STAMP_MUTANTS
+from tests.support.mutants.patches import replaced
+from tests.support.mutants.registry import Mutants
+from tests.support.mutants.suites import MutantTests
 from tests.support.samples.regional import tombstones
 from tests.support.simulated.machine import START_OF_TIME
 from tests.support.waiting import until
 from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.features import Feature
+from trizone.storagenode.state.regional import _request_error
 
 HOUR_S = 3600
 YEAR_S = 365 * 24 * HOUR_S
@@ -181,8 +184,26 @@ def test_an_upgrade_resumes_the_replication_that_a_future_stamp_has_paused():
     run(story, EAST, WEST)
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize("name", ["future stamps are refused", "no rewind", "shards age by their names"])
-def test_a_broken_rule_is_found(name):
-    with STAMP_MUTANTS[name](), pytest.raises(AssertionError):
-        test_a_region_with_wrong_clocks_leaves_no_harm(8 * HOUR_S, False)
+MUTANTS = Mutants(lambda _, offset_s: test_a_region_with_wrong_clocks_leaves_no_harm(offset_s, False))
+MUTANTS.add(
+    "future stamps are refused",
+    8 * HOUR_S,
+    "in assert_everywhere",
+    replaced("trizone.storagenode.state.regional", "_request_error", lambda *given: _request_error(*given[:3], False)),
+)
+MUTANTS.add(
+    "no rewind",
+    8 * HOUR_S,
+    "in assert_everywhere|- written|records are trimmed|tombstones",
+    replaced("trizone.storagenode.upkeep.rewinding.Rewinding", "check", lambda *_: False),
+)
+MUTANTS.add(
+    "shards age by their names",
+    8 * HOUR_S,
+    "the shard has rolled over",
+    replaced("trizone.storagenode.feeds.shard_rollover", "is_future", lambda *_: False),
+)
+
+
+class TestMutants(MutantTests):
+    mutants = MUTANTS

@@ -8,6 +8,9 @@ import pytest
 
 from tests.simulation.harness.seeds import fresh_seeds
 from tests.simulation.scenarios.scale import Scale, ScalePlan, draw_scale, run_scale
+from tests.support.mutants.patches import replaced
+from tests.support.mutants.registry import Mutants
+from tests.support.mutants.suites import MutantTests
 from trizone.autoadmin.catalog.changes import next_change
 from trizone.autoadmin.plans import members
 from trizone.storagenode.replicas.peers import Peers
@@ -22,11 +25,17 @@ def test_a_cluster_starts_and_heals(seed):
     assert not outcome.violations, outcome.report()
 
 
-@pytest.mark.slow
-def test_a_planner_that_overlooks_steady_partitions_is_found():
-    with patch.object(members, "_steady_ones_on", return_value=()):
-        (violation,) = run_scale(1, ScalePlan(seconds=1, nodes=9, partitions_per_node=3)).violations
-    assert "are not rebuilt" in violation
+MUTANTS = Mutants(run_scale)
+MUTANTS.add(
+    "the planner overlooks steady partitions",
+    ScalePlan(seconds=1, nodes=9, partitions_per_node=3),
+    "are not rebuilt",
+    replaced(members, "_steady_ones_on", lambda *_: ()),
+)
+
+
+class TestMutants(MutantTests):
+    mutants = MUTANTS
 
 
 @pytest.mark.slow

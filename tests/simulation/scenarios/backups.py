@@ -9,7 +9,7 @@ The scenario `backups` runs `histories.py` for every seed, and this storm, which
 from __future__ import annotations
 
 import asyncio
-from contextlib import ExitStack, contextmanager, nullcontext
+from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, replace
 from functools import partial
 from random import Random
@@ -76,9 +76,9 @@ def run_backups(seed, plan=BackupsPlan()):
     return outcome
 
 
-def run_copies(seed, mutate=nullcontext):
+def run_copies(seed):
     with small_sizes(), _exact_counts() as miscounts:
-        run = run_histories(seed, mutate, encrypted=_is_encrypted(seed))
+        run = run_histories(seed, encrypted=_is_encrypted(seed))
     writes, messages = (
         sum(len(copy.states) for copy in run.copies),
         sum(copy.cluster.network.messages for copy in run.copies),
@@ -87,9 +87,9 @@ def run_copies(seed, mutate=nullcontext):
     return Outcome(seed, run.plot, run.violations + miscounts, tally, run.copies[-1].cluster.trace, "backups")
 
 
-def run_backup_storm(seed, plan=BackupsPlan(), mutate=nullcontext):
+def run_backup_storm(seed, plan=BackupsPlan()):
     with small_sizes(), _exact_counts() as miscounts:
-        outcome = run_scenario(lambda folder: _Backups(seed, plan, folder), mutate).outcome()
+        outcome = run_scenario(lambda folder: _Backups(seed, plan, folder)).outcome()
     outcome.violations += miscounts
     return outcome
 

@@ -8,7 +8,6 @@ from __future__ import annotations
 import asyncio
 from collections import Counter
 from collections.abc import Awaitable, Callable, Sequence
-from contextlib import nullcontext
 from dataclasses import dataclass
 from pathlib import Path
 from random import Random
@@ -24,7 +23,6 @@ from tests.simulation.scenarios.scenario import (
     SERVES_AGAIN_SECONDS,
     START_SECONDS,
     Failed,
-    Mutate,
     Scenario,
     StormPlan,
     Tally,
@@ -72,9 +70,9 @@ class Outcome:
         return "\n".join([head, *self.violations])
 
 
-def run_bank(seed: int, plan: Plan | None = None, mutate: Mutate = nullcontext) -> Outcome:
-    """Run one seed from beginning to end. `mutate` breaks the code under test for the time of the run."""
-    return run_scenario(lambda folder: BankScenario(seed, plan or Plan(), folder), mutate).outcome()
+def run_bank(seed: int, plan: Plan | None = None) -> Outcome:
+    """Run one seed from beginning to end."""
+    return run_scenario(lambda folder: BankScenario(seed, plan or Plan(), folder)).outcome()
 
 
 @dataclass

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Callable
-from contextlib import nullcontext
 from dataclasses import dataclass
 from itertools import count
 from random import Random
@@ -19,7 +18,7 @@ from tests.simulation.checkers.restores import WriteHistory, recovery_request, t
 from tests.simulation.harness.cluster import Member
 from tests.simulation.harness.linked_regions import EAST, TABLE, WEST, LinkedRegions
 from tests.simulation.harness.noticed import noticed_errors
-from tests.simulation.scenarios.scenario import Failed, Mutate, Outcome, Tally
+from tests.simulation.scenarios.scenario import Failed, Outcome, Tally
 from tests.simulation.workloads import ageing
 from tests.simulation.workloads.ageing import PRECISION_S, AgeingWorkload, key_of
 from tests.support.simulated.machine import SimulatedClock, true_time
@@ -68,9 +67,9 @@ def draw_clocks(seed: int) -> ClocksPlan:
     )
 
 
-def run_clocks(seed: int, plan: ClocksPlan | None = None, mutate: Mutate = nullcontext) -> Outcome:
-    """Run one seed. `mutate` breaks the code under test meanwhile."""
-    with mutate(), patch("os.getpid", return_value=1), noticed_errors() as errors:
+def run_clocks(seed: int, plan: ClocksPlan | None = None) -> Outcome:
+    """Run one seed."""
+    with patch("os.getpid", return_value=1), noticed_errors() as errors:
         outcome = run_virtual(_Clocks(seed, plan or draw_clocks(seed)).run())
     outcome.violations += errors
     return outcome

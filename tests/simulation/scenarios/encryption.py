@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from contextlib import nullcontext
 from dataclasses import replace
 from random import Random
 from typing import Final
@@ -10,7 +9,7 @@ from typing import Final
 from tests.simulation.faults.storm import DEFAULT_WEIGHTS
 from tests.simulation.harness.shape import draw_shape
 from tests.simulation.scenarios import bank, storm
-from tests.simulation.scenarios.scenario import Mutate, Outcome
+from tests.simulation.scenarios.scenario import Outcome
 from tests.simulation.scenarios.splits import run_splits
 
 WEIGHTS: Final = {**DEFAULT_WEIGHTS, "disabled key": 10.0, "unreachable key service": 10.0, "changed key": 6.0}
@@ -27,6 +26,6 @@ def draw_encryption(seed: int) -> storm.Plan | bank.Plan:
     return bank.Plan(**common) if random.random() < 1 / 3 else storm.Plan(**common)
 
 
-def run_encryption(seed: int, plan: storm.Plan | bank.Plan | None = None, mutate: Mutate = nullcontext) -> Outcome:
-    """Run one seed from beginning to end. `mutate` breaks the code under test for the time of the run."""
-    return replace(run_splits(seed, plan or draw_encryption(seed), mutate), scenario="encryption")
+def run_encryption(seed: int, plan: storm.Plan | bank.Plan | None = None) -> Outcome:
+    """Run one seed from beginning to end."""
+    return replace(run_splits(seed, plan or draw_encryption(seed)), scenario="encryption")

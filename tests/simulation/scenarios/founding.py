@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Callable
-from contextlib import nullcontext
 from dataclasses import replace
 from typing import Final
 from unittest.mock import patch
@@ -17,7 +16,7 @@ from tests.simulation.faults.splits import order_split
 from tests.simulation.harness.leases import Leases
 from tests.simulation.harness.promises import Promises
 from tests.simulation.harness.snapshot_cluster import TABLE, SnapshotCluster, folder_for
-from tests.simulation.scenarios.scenario import Mutate, make_table, started
+from tests.simulation.scenarios.scenario import make_table, started
 from tests.support.simulated.virtual_loop import run_virtual
 from tests.support.waiting import until
 from trizone.autoadmin.catalog.changes import next_change
@@ -43,9 +42,9 @@ def story(function: Story) -> Story:
     return function
 
 
-def run_founding(seed: int, tell: Story, mutate: Mutate = nullcontext) -> list[str]:
+def run_founding(seed: int, tell: Story) -> list[str]:
     """The violations of one run."""
-    with folder_for(in_memory=False) as folder, patch("os.getpid", return_value=1), mutate():
+    with folder_for(in_memory=False) as folder, patch("os.getpid", return_value=1):
         world = SnapshotCluster(seed, folder)
         cluster, promises, leases, failed = world.cluster, Promises(), Leases(world.cluster), []
 

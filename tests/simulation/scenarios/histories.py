@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import asyncio
 from collections import Counter
-from contextlib import nullcontext
 from copy import deepcopy
 from itertools import count
 from random import Random
@@ -469,10 +468,10 @@ class Histories:
             self.violations.append(f"{what} restores {found}, and the table was {expected}")
 
 
-def run_histories(seed, mutate=nullcontext, *, encrypted=False):
+def run_histories(seed, *, encrypted=False):
     """Needs the small sizes of the backups scenario."""
     run = Histories(seed, encrypted=encrypted)
-    with mutate(), patch("os.getpid", return_value=1), noticed_errors() as errors:
+    with patch("os.getpid", return_value=1), noticed_errors() as errors:
         run_virtual(run.main())
     run.violations += errors
     return run

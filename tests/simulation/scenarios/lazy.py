@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Callable, Sequence
-from contextlib import nullcontext
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 from random import Random
@@ -24,7 +23,6 @@ from tests.simulation.scenarios.bank import BankScenario
 from tests.simulation.scenarios.scenario import (
     SERVES_AGAIN_SECONDS,
     Failed,
-    Mutate,
     Outcome,
     Scenario,
     make_table,
@@ -80,12 +78,12 @@ def draw_lazy(seed: int) -> LazyPlan:
     )
 
 
-def run_lazy(seed: int, plan: LazyPlan | None = None, mutate: Mutate = nullcontext) -> Outcome:
-    """Run one seed from beginning to end. `mutate` breaks the code under test for the time of the run."""
+def run_lazy(seed: int, plan: LazyPlan | None = None) -> Outcome:
+    """Run one seed from beginning to end."""
     # Encrypted tables are never lazy, and only the real stores record which replicas have been opened.
     plan = replace(plan or draw_lazy(seed), encrypted=False, in_memory=False)
     scenario = _LazyBank if plan.transactions else _LazyItems
-    found = run_scenario(lambda folder: scenario(seed, plan, folder), mutate).outcome()
+    found = run_scenario(lambda folder: scenario(seed, plan, folder)).outcome()
     about = f"{plan.shape}; transactions" if plan.transactions else found.about
     return Outcome(seed, about, found.violations, found.tally, found.trace, "lazy")
 

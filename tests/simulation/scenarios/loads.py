@@ -60,9 +60,9 @@ def draw_loads(seed):
     return LoadsPlan(work_cost=float(seed // 2 % 2))
 
 
-def run_loads(seed, plan, mutate=ExitStack):
+def run_loads(seed, plan):
     with small_blocks(), _sent_blocks() as blocks:
-        return run_scenario(lambda folder: _Loads(seed, plan, folder, blocks), mutate).outcome()
+        return run_scenario(lambda folder: _Loads(seed, plan, folder, blocks)).outcome()
 
 
 @contextmanager

@@ -7,7 +7,6 @@ for election, and all must be normal soon after the clients have gone. A refused
 from __future__ import annotations
 
 import asyncio
-from contextlib import nullcontext
 from dataclasses import dataclass
 from itertools import count
 from random import Random
@@ -91,9 +90,9 @@ def draw_overload(seed):
     return OverloadPlan(seconds, kind=kind, many=many, partitions=partitions, work_cost=KINDS[kind][2])
 
 
-def run_overload(seed, plan=None, mutate=nullcontext):
+def run_overload(seed, plan=None):
     plan = plan or draw_overload(seed)
-    return run_scenario(lambda folder: _Overload(seed, plan, folder), mutate).outcome()
+    return run_scenario(lambda folder: _Overload(seed, plan, folder)).outcome()
 
 
 class _Overload(Scenario):

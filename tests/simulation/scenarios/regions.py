@@ -10,7 +10,6 @@ import asyncio
 import tempfile
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
-from contextlib import nullcontext
 from dataclasses import dataclass, field
 from pathlib import Path
 from random import Random
@@ -53,7 +52,6 @@ from tests.simulation.scenarios.scenario import (
     SERVES_AGAIN_SECONDS,
     START_SECONDS,
     Failed,
-    Mutate,
     Outcome,
     Tally,
     fast_folder,
@@ -103,9 +101,9 @@ class RegionsPlan:
     encrypted: bool = False
 
 
-def run_regions(seed: int, plan: RegionsPlan | None = None, mutate: Mutate = nullcontext) -> Outcome:
-    """Run one seed from beginning to end. `mutate` breaks the code under test for the time of the run."""
-    with tempfile.TemporaryDirectory(prefix="trizone-simulation-", dir=fast_folder()) as folder, mutate():
+def run_regions(seed: int, plan: RegionsPlan | None = None) -> Outcome:
+    """Run one seed from beginning to end."""
+    with tempfile.TemporaryDirectory(prefix="trizone-simulation-", dir=fast_folder()) as folder:
         run = _Regions(seed, plan or RegionsPlan(), Path(folder))
         # Reports to auto-admin carry the process's id, which would differ from run to run.
         with patch("os.getpid", return_value=1), noticed_errors() as errors, watching(run.log_of_current):

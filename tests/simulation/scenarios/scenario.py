@@ -8,7 +8,6 @@ import tempfile
 from abc import ABC, abstractmethod
 from collections import Counter
 from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
-from contextlib import AbstractContextManager, nullcontext
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, TypeVar
@@ -43,8 +42,6 @@ SCRUBBED = ("flipped bit in a row", "flipped bit in the log", "damaged page", "a
 DAMAGING = (*SCRUBBED, "flipped bit in a snapshot")
 REPAIRED_SECONDS = 20.0
 """Within so long after healing the scrub has found what is damaged, and it is made anew."""
-
-Mutate = Callable[[], AbstractContextManager[object]]
 
 
 class Failed(Exception):  # noqa: N818
@@ -276,9 +273,9 @@ class Tally:
 R = TypeVar("R", bound=Scenario)
 
 
-def run_scenario(make: Callable[[Path], R], mutate: Mutate = nullcontext) -> R:
-    """Run a scenario from beginning to end. `mutate` breaks the code under test for the time of the run."""
-    with tempfile.TemporaryDirectory(prefix="trizone-simulation-", dir=fast_folder()) as folder, mutate():
+def run_scenario(make: Callable[[Path], R]) -> R:
+    """Run a scenario from beginning to end."""
+    with tempfile.TemporaryDirectory(prefix="trizone-simulation-", dir=fast_folder()) as folder:
         run = make(Path(folder))
         # Reports to auto-admin carry the process's id, which would differ from run to run.
         promises, leases = Promises(run.cluster.restored), Leases(run.cluster)

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from contextlib import nullcontext
 from dataclasses import replace
 from random import Random
 from typing import Final
@@ -10,7 +9,7 @@ from typing import Final
 from tests.simulation.faults.storm import DEFAULT_WEIGHTS
 from tests.simulation.harness.shape import Shape, draw_shape
 from tests.simulation.scenarios import bank, storm
-from tests.simulation.scenarios.scenario import Mutate, Outcome
+from tests.simulation.scenarios.scenario import Outcome
 
 SECONDS: Final = 4.0
 SPLIT_PAUSE: Final = (0.02, 0.6)
@@ -38,10 +37,10 @@ def draw_plan(seed: int) -> storm.Plan | bank.Plan:
     return storm.Plan(**common, features=features)
 
 
-def run_splits(seed: int, plan: storm.Plan | bank.Plan | None = None, mutate: Mutate = nullcontext) -> Outcome:
-    """Run one seed from beginning to end. `mutate` breaks the code under test for the time of the run."""
+def run_splits(seed: int, plan: storm.Plan | bank.Plan | None = None) -> Outcome:
+    """Run one seed from beginning to end."""
     plan = plan or draw_plan(seed)
     if isinstance(plan, storm.Plan):
-        return replace(storm.run_storm(seed, plan, mutate), scenario="splits")
-    found = bank.run_bank(seed, plan, mutate)
+        return replace(storm.run_storm(seed, plan), scenario="splits")
+    found = bank.run_bank(seed, plan)
     return Outcome(seed, f"{plan.shape}; transactions", found.violations, found.tally, found.trace, "splits")

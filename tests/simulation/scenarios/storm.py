@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Callable, Iterator, Sequence
-from contextlib import nullcontext
 from dataclasses import dataclass
 from pathlib import Path
 from random import Random
@@ -26,7 +25,6 @@ from tests.simulation.scenarios.scenario import (
     SERVES_AGAIN_SECONDS,
     START_SECONDS,
     Failed,
-    Mutate,
     Outcome,
     Scenario,
     StormPlan,
@@ -87,9 +85,9 @@ class Plan(StormPlan):
     features: Features | None = None
 
 
-def run_storm(seed: int, plan: Plan | None = None, mutate: Mutate = nullcontext) -> Outcome:
-    """Run one seed from beginning to end. `mutate` breaks the code under test for the time of the run."""
-    return run_scenario(lambda folder: ItemScenario(seed, plan or Plan(), folder), mutate).outcome()
+def run_storm(seed: int, plan: Plan | None = None) -> Outcome:
+    """Run one seed from beginning to end."""
+    return run_scenario(lambda folder: ItemScenario(seed, plan or Plan(), folder)).outcome()
 
 
 class ItemScenario(Scenario):

@@ -8,7 +8,7 @@ from __future__ import annotations
 import asyncio
 from collections import Counter
 from collections.abc import Awaitable, Callable, Iterator, Mapping
-from contextlib import ExitStack, nullcontext
+from contextlib import ExitStack
 from dataclasses import dataclass, field
 from random import Random
 from typing import Any, Final
@@ -27,7 +27,7 @@ from tests.simulation.harness.region_cluster import RegionCluster, RegionsNetwor
 from tests.simulation.harness.shape import SEGMENT_BYTES, Shape
 from tests.simulation.harness.trace import Trace
 from tests.simulation.scenarios.regions import REGIONS
-from tests.simulation.scenarios.scenario import Failed, Mutate, Outcome, Tally, make_table, started
+from tests.simulation.scenarios.scenario import Failed, Outcome, Tally, make_table, started
 from tests.simulation.workloads.items import TABLE, table_definition
 from tests.simulation.workloads.streams import StreamReader
 from tests.simulation.workloads.strong import KEYS, StrongHistory, StrongWorkload
@@ -91,12 +91,11 @@ def draw_strong(seed: int) -> StrongPlan:
     )
 
 
-def run_strong(seed: int, plan: StrongPlan | None = None, mutate: Mutate = nullcontext) -> Outcome:
-    """Run one seed from beginning to end. `mutate` breaks the code under test for the time of the run."""
+def run_strong(seed: int, plan: StrongPlan | None = None) -> Outcome:
+    """Run one seed from beginning to end."""
     plan = plan or draw_strong(seed)
     limits = ((admission, "KEY_BYTES_MAX", 300), (applier, "CACHE_BYTES", 600), (log, "FLUSH_ENTRIES", 2))
     with ExitStack() as stack:
-        stack.enter_context(mutate())
         for module, name, value in limits if plan.small else ():
             stack.enter_context(patch.object(module, name, value))
         run = _Strong(seed, plan)

@@ -6,7 +6,6 @@ import asyncio
 import contextlib
 from collections import defaultdict
 from collections.abc import Awaitable, Callable, Sequence
-from contextlib import nullcontext
 from dataclasses import dataclass, field, replace
 from functools import partial
 from pathlib import Path
@@ -22,7 +21,6 @@ from tests.simulation.faults.storm import DEFAULT_WEIGHTS
 from tests.simulation.harness.shape import Shape, draw_shape
 from tests.simulation.scenarios.scenario import (
     Failed,
-    Mutate,
     Outcome,
     Scenario,
     StormPlan,
@@ -87,9 +85,9 @@ def _draw_options(random: Random) -> dict[str, Any]:
     }
 
 
-def run_triggers(seed: int, plan: TriggersPlan | None = None, mutate: Mutate = nullcontext) -> Outcome:
-    """Run one seed from beginning to end. `mutate` breaks the code under test for the time of the run."""
-    return run_scenario(lambda folder: _Triggers(seed, plan or draw_triggers(seed), folder), mutate).outcome()
+def run_triggers(seed: int, plan: TriggersPlan | None = None) -> Outcome:
+    """Run one seed from beginning to end."""
+    return run_scenario(lambda folder: _Triggers(seed, plan or draw_triggers(seed), folder)).outcome()
 
 
 class _Triggers(Scenario):

@@ -7,7 +7,7 @@ be missing. Afterwards the table, and a restored copy of it, must answer as a br
 from __future__ import annotations
 
 import asyncio
-from contextlib import ExitStack, nullcontext
+from contextlib import ExitStack
 from dataclasses import dataclass, replace
 from functools import partial
 from random import Random
@@ -48,11 +48,11 @@ def draw_vectors(seed):
     return VectorsPlan(shape=replace(shape, settings=settings, split_pause=(0.2, 2.0)), in_memory=random.random() < 0.5)
 
 
-def run_vectors(seed, plan, mutate=nullcontext):
+def run_vectors(seed, plan):
     with ExitStack() as stack:
         for name, value in SMALL.items():
             stack.enter_context(patch(f"trizone.storagenode.vectors.{name}", value))
-        return run_scenario(lambda folder: _Vectors(seed, plan, plan.shape, folder), mutate).outcome()
+        return run_scenario(lambda folder: _Vectors(seed, plan, plan.shape, folder)).outcome()
 
 
 def _definition(name):

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from contextlib import nullcontext
 from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
@@ -14,7 +13,7 @@ from tests.simulation.checkers.replicas import all_served, describe
 from tests.simulation.faults.sickness import GRACE_S, SICKNESSES, Sickness, busiest
 from tests.simulation.faults.storm import Storm
 from tests.simulation.harness.shape import SEGMENT_BYTES, Shape
-from tests.simulation.scenarios.scenario import MOVED_SECONDS, Failed, Mutate, Outcome, run_scenario
+from tests.simulation.scenarios.scenario import MOVED_SECONDS, Failed, Outcome, run_scenario
 from tests.simulation.scenarios.storm import Features, ItemScenario, Plan
 from tests.support.waiting import until
 
@@ -50,10 +49,10 @@ def draw_sick(seed: int) -> SickPlan:
     )
 
 
-def run_sick(seed: int, plan: SickPlan | None = None, mutate: Mutate = nullcontext) -> Outcome:
-    """Run one seed from beginning to end. `mutate` breaks the code under test for the time of the run."""
+def run_sick(seed: int, plan: SickPlan | None = None) -> Outcome:
+    """Run one seed from beginning to end."""
     plan = plan or draw_sick(seed)
-    outcome = run_scenario(lambda folder: _Sick(seed, plan, folder), mutate).outcome()
+    outcome = run_scenario(lambda folder: _Sick(seed, plan, folder)).outcome()
     about = f"{outcome.about}; {'; '.join(plan.weights)}; lasting: {plan.lasting}"
     return replace(outcome, about=about, scenario="sick")
 

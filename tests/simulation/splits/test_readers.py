@@ -9,6 +9,9 @@ import pytest
 from tests.simulation.harness import client
 from tests.simulation.harness.linked_regions import EAST, TABLE, WEST
 from tests.simulation.harness.splitting_table import ATTRIBUTES, INDEX, STREAM, run_splitting
+from tests.support.mutants.patches import replaced
+from tests.support.mutants.registry import Mutants
+from tests.support.mutants.suites import MutantTests
 from tests.support.waiting import until
 from trizone.storagenode.feeds import backfill, propagation
 from trizone.storagenode.feeds.parent_wait import ParentWait
@@ -72,13 +75,17 @@ def test_each_change_arrives_once_and_in_order_over_five_generations(seed, width
     run_splitting(lambda table: five_generations(table, width), EAST, WEST, seed=seed, stream_shard_seconds=8.0)
 
 
-@pytest.mark.slow
-def test_a_child_that_overtakes_its_parent_is_noticed():
-    with (
-        patch.object(ParentWait, "is_over", lambda _: True),
-        pytest.raises(AssertionError, match=r"stream in|child|index"),
-    ):
-        run_splitting(lambda table: five_generations(table, 1), EAST, WEST)
+MUTANTS = Mutants(lambda seed, story: run_splitting(story, EAST, WEST, seed=seed), seeds=range(1, 4))
+MUTANTS.add(
+    "a child overtakes its parent",
+    lambda table: five_generations(table, 1),
+    "stream in|child|index",
+    replaced(ParentWait, "is_over", lambda _: True),
+)
+
+
+class TestMutants(MutantTests):
+    mutants = MUTANTS
 
 
 class Stream:

@@ -5,9 +5,9 @@ from __future__ import annotations
 import pytest
 
 from tests.simulation.harness.seeds import SPLITS_FAILED, for_seed, fresh_seeds
-from tests.simulation.mutants.splits import ITEMS, MUTANTS, TRANSACTIONS, finding_seed
+from tests.simulation.mutants.splits import ITEMS, MUTANTS, TRANSACTIONS
 from tests.simulation.scenarios.splits import draw_plan, run_splits
-from tests.support.tiers import distinct
+from tests.support.mutants.suites import MutantTests
 
 pytestmark = pytest.mark.extended
 
@@ -27,23 +27,19 @@ def test_no_request_fails_and_a_seed_can_be_replayed(plan):
     assert first.trace.text() == second.trace.text()
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize("name", MUTANTS)
-def test_a_broken_rule_is_found(name, mutant_seeds):
-    assert finding_seed(name, mutant_seeds(30))
+class TestMutants(MutantTests):
+    mutants = MUTANTS
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(
-    "name", distinct({name: each.plan for name, each in MUTANTS.items() if each.plan not in (ITEMS, TRANSACTIONS)})
-)
-def test_without_its_mutant_a_plan_finds_nothing(name):
-    outcome = run_splits(1, MUTANTS[name].plan)
+@pytest.mark.parametrize("plan", MUTANTS.plans(except_for=(ITEMS, TRANSACTIONS)))
+def test_without_its_mutant_a_plan_finds_nothing(plan):
+    outcome = run_splits(1, plan)
     assert not outcome.violations, outcome.report()
 
 
 @pytest.mark.soak
 @pytest.mark.parametrize("seed", range(2, 12))
 def test_partitions_split_while_their_index_is_behind(seed):
-    outcome = run_splits(seed, MUTANTS["reader_position_not_inherited"].plan)
+    outcome = run_splits(seed, MUTANTS["reader position not inherited"].plan)
     assert not outcome.violations, outcome.report()

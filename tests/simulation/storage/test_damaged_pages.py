@@ -4,12 +4,13 @@ After a stale leaf or a dropped row that holds only from the next scrub on, so c
 """
 
 import asyncio
-from contextlib import suppress
-from unittest.mock import patch
 
 import pytest
 
 from tests.simulation.scenarios.damaged_pages import DAMAGES, DROPPED_ROW, STALE_LEAF, run_case
+from tests.support.mutants.patches import replaced
+from tests.support.mutants.registry import Mutants
+from tests.support.mutants.suites import MutantTests
 from tests.support.tiers import tiered
 from trizone.storagenode.storage import lmdb_environment
 from trizone.storagenode.upkeep.scrub import Scrub
@@ -28,20 +29,16 @@ async def never(*_):
     await asyncio.Event().wait()
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize(
-    ("owner", "name", "broken", "damage"),
-    [
-        (lmdb_environment, "require_absent", lambda *_: None, "leaf key: flipped"),
-        (Scrub, "run", never, STALE_LEAF),
-        (Scrub, "run", never, DROPPED_ROW),
-    ],
+MUTANTS = Mutants(run_case, seeds=range(30), controlled=True)
+MUTANTS.add(
+    "a missing key is believed",
+    "leaf key: flipped",
+    "is missing|has a wrong count",
+    replaced(lmdb_environment, "require_absent", lambda *_: None),
 )
-def test_a_broken_check_is_found(owner, name, broken, damage):
-    def fails(seed):
-        with suppress(AssertionError), patch.object(owner, name, broken):
-            run_case(seed, damage)
-            return False
-        return True
+MUTANTS.add("no scrub finds a stale leaf", STALE_LEAF, "is missing|has a wrong count", replaced(Scrub, "run", never))
+MUTANTS.add("no scrub finds a dropped row", DROPPED_ROW, "is missing|has a wrong count", replaced(Scrub, "run", never))
 
-    run_case(next(filter(fails, range(30))), damage)
+
+class TestMutants(MutantTests):
+    mutants = MUTANTS

@@ -1,7 +1,6 @@
 """A process that has forgotten flushes neither votes nor acknowledges, and crashes alone stop nobody."""
 
 import asyncio
-from contextlib import suppress
 from copy import deepcopy
 from functools import partial
 from math import inf
@@ -15,6 +14,9 @@ from tests.simulation.harness.cluster import CLUSTER_ID
 from tests.simulation.harness.replicas import follower, leader
 from tests.simulation.harness.snapshot_cluster import run
 from tests.simulation.scenarios.forgetting import SAVED_SECONDS, Case, case_of, lose_newest_writes, run_case
+from tests.support.mutants.patches import replaced
+from tests.support.mutants.registry import Mutants
+from tests.support.mutants.suites import MutantTests
 from tests.support.simulated.virtual_loop import run_virtual
 from tests.support.tiers import tiered
 from tests.support.waiting import until
@@ -33,13 +35,37 @@ from trizone.storagenode.storage.stop_files import UNSTEADY_MAX
 
 pytestmark = pytest.mark.extended
 
-MUTANTS = {
-    "own count is ignored": (FlushCounts, "loss", "", Case("last frame: body flipped", "own count")),
-    "counts stay in memory": (FlushCounts, "save", None, Case(evidence="peer")),
-    "auto-admin is not asked": (RollCall, "check", None, Case(evidence="auto-admin")),
-    "followers do not greet": (Peers, "_greet", None, Case(evidence="peer")),
-    "votes are never doubtful": (Doubt, "holds", False, Case(holder_returns_after=2.0, writes=1)),
-}
+MUTANTS = Mutants(run_case, seeds=range(1, 31), controlled=True)
+MUTANTS.add(
+    "own count is ignored",
+    Case("last frame: body flipped", "own count"),
+    "acknowledged items are lost",
+    replaced(FlushCounts, "loss", lambda *_: ""),
+)
+MUTANTS.add(
+    "counts stay in memory",
+    Case(evidence="peer"),
+    "acknowledged items are lost",
+    replaced(FlushCounts, "save", lambda *_: None),
+)
+MUTANTS.add(
+    "auto-admin is not asked",
+    Case(evidence="auto-admin"),
+    "acknowledged items are lost",
+    replaced(RollCall, "check", lambda *_: None),
+)
+MUTANTS.add(
+    "followers do not greet",
+    Case(evidence="peer"),
+    "acknowledged items are lost",
+    replaced(Peers, "_greet", lambda *_: None),
+)
+MUTANTS.add(
+    "votes are never doubtful",
+    Case(holder_returns_after=2.0, writes=1),
+    "acknowledged items are lost",
+    replaced(Doubt, "holds", lambda *_: False),
+)
 
 
 @pytest.mark.parametrize("seed", tiered(range(8), slow=range(40), soak=range(500)))
@@ -47,18 +73,8 @@ def test_no_acknowledged_write_is_lost(seed):
     run_case(seed, case_of(seed))
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize("name", MUTANTS)
-def test_a_broken_rule_is_found(name, mutant_seeds):
-    owner, method, result, case = MUTANTS[name]
-
-    def fails(seed):
-        with suppress(AssertionError), patch.object(owner, method, lambda *_: result):
-            run_case(seed, case)
-            return False
-        return True
-
-    run_case(next(filter(fails, mutant_seeds(30))), case)
+class TestMutants(MutantTests):
+    mutants = MUTANTS
 
 
 def test_an_endless_wait_also_covers_a_rollback_that_nobody_saw():
@@ -350,26 +366,41 @@ def test_the_remedy_after_a_members_unattested_rollback_keeps_every_table(monkey
     run_virtual(story())
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize(
-    ("owner", "method", "result", "test", "arguments"),
-    [
-        (
-            RollCall,
-            "admits",
-            True,
-            test_a_restarted_follower_acknowledges_nothing_while_an_attester_is_absent_and_says_so,
-            (),
-        ),
-        (RollCall, "_compare", None, test_a_member_of_auto_admin_with_an_older_state_costs_no_table, (True,)),
-        (Doubt, "holds", False, test_a_member_of_auto_admin_with_an_older_state_costs_no_table, (False,)),
-        (MemberAttester, "admits", True, test_a_restarted_member_acknowledges_nothing_while_an_attester_is_absent, ()),
-        (peers, "is_binding_vote", False, test_a_new_leader_has_saved_the_count_of_its_voter, ()),
-    ],
+STORY_MUTANTS = Mutants()
+STORY_MUTANTS.add(
+    "a follower does not wait for its attesters",
+    test_a_restarted_follower_acknowledges_nothing_while_an_attester_is_absent_and_says_so,
+    "assert not await world.put",
+    replaced(RollCall, "admits", lambda *_: True),
 )
-def test_a_broken_wait_or_attester_is_found(owner, method, result, test, arguments):
-    with patch.object(owner, method, lambda *_: result), pytest.raises(AssertionError):
-        test(*arguments)
+STORY_MUTANTS.add(
+    "counts are not compared",
+    partial(test_a_member_of_auto_admin_with_an_older_state_costs_no_table, True),
+    "move the folder",
+    replaced(RollCall, "_compare", lambda *_: None),
+)
+STORY_MUTANTS.add(
+    "a member's votes are never doubtful",
+    partial(test_a_member_of_auto_admin_with_an_older_state_costs_no_table, False),
+    "in check: .*self.made",
+    replaced(Doubt, "holds", lambda *_: False),
+)
+STORY_MUTANTS.add(
+    "a member does not wait for its attesters",
+    test_a_restarted_member_acknowledges_nothing_while_an_attester_is_absent,
+    "seconds >= 4",
+    replaced(MemberAttester, "admits", lambda *_: True),
+)
+STORY_MUTANTS.add(
+    "no vote is binding",
+    test_a_new_leader_has_saved_the_count_of_its_voter,
+    "FlushCounts.*heard",
+    replaced(peers, "is_binding_vote", lambda *_: False),
+)
+
+
+class TestStoryMutants(MutantTests):
+    mutants = STORY_MUTANTS
 
 
 def test_a_node_with_a_damaged_id_does_not_escape_its_attesters():

@@ -11,6 +11,9 @@ import pytest
 from tests.simulation.faults.splits import order_split
 from tests.simulation.harness.replicas import follower, leader, replica
 from tests.simulation.harness.snapshot_cluster import TABLE, run
+from tests.support.mutants.patches import replaced
+from tests.support.mutants.registry import Mutants
+from tests.support.mutants.suites import MutantTests
 from tests.support.waiting import until
 from trizone.storagenode.control.replica_reports import problem_of
 from trizone.storagenode.feeds.reader_loop import ReaderLoop
@@ -158,30 +161,76 @@ async def skip(*_):
     pass
 
 
-MUTANTS = [
-    (a_new_index_has_every_item, Verification, "step", lambda *_: True),
-    (a_backup_has_every_item, Verification, "step", lambda *_: True),
-    (every_expired_item_is_deleted, Verification, "step", lambda *_: True),
-    (an_export_has_every_item, Verification, "step", lambda *_: True),
-    (a_stranded_replica_that_hides_rows_serves_none, repair, "require_whole", skip),
-    (the_last_good_snapshot_stays, SnapshotCopier, "_verify_source", skip),
-    (the_last_good_snapshot_stays, ReplicaHealth, "may_take_snapshots", True),
-    (a_restart_does_not_forget_a_verdict, HealthFile, "note", lambda *_: None),
-    (a_verdict_voids_a_running_local_repair, ReplicaHealth, "trusts_own_files", True),
-    (a_store_serves_no_read_before_it_is_replayed, ReplicaHealth, "serves", True),
-]
+MUTANTS = Mutants(run)
+MUTANTS.add(
+    "an index is filled without verification",
+    a_new_index_has_every_item,
+    "Count.* == ITEMS",
+    replaced(Verification, "step", lambda *_: True),
+)
+MUTANTS.add(
+    "a backup is taken without verification",
+    a_backup_has_every_item,
+    "Count.* == ITEMS",
+    replaced(Verification, "step", lambda *_: True),
+)
+MUTANTS.add(
+    "items expire without verification",
+    every_expired_item_is_deleted,
+    "applied.items",
+    replaced(Verification, "step", lambda *_: True),
+)
+MUTANTS.add(
+    "an export runs without verification",
+    an_export_has_every_item,
+    "Count.* == ITEMS",
+    replaced(Verification, "step", lambda *_: True),
+)
+MUTANTS.add(
+    "a stranded replica is not checked",
+    a_stranded_replica_that_hides_rows_serves_none,
+    "== .InternalServerError",
+    replaced(repair, "require_whole", skip),
+)
+MUTANTS.add(
+    "a snapshot's source is not verified",
+    the_last_good_snapshot_stays,
+    "snapshots.* == good",
+    replaced(SnapshotCopier, "_verify_source", skip),
+)
+MUTANTS.add(
+    "a damaged replica takes snapshots",
+    the_last_good_snapshot_stays,
+    "snapshots.* == good",
+    replaced(ReplicaHealth, "may_take_snapshots", True),
+)
+MUTANTS.add(
+    "a verdict is not saved",
+    a_restart_does_not_forget_a_verdict,
+    "problem_of.*repairing",
+    replaced(HealthFile, "note", lambda *_: None),
+)
+MUTANTS.add(
+    "own files are always trusted",
+    a_verdict_voids_a_running_local_repair,
+    "installer.installed",
+    replaced(ReplicaHealth, "trusts_own_files", True),
+)
+MUTANTS.add(
+    "a store serves before its replay",
+    a_store_serves_no_read_before_it_is_replayed,
+    "reply is None or reply.error",
+    replaced(ReplicaHealth, "serves", True),
+)
 
 
-@pytest.mark.parametrize("story", list(dict.fromkeys(story for story, *_ in MUTANTS)))
+@pytest.mark.parametrize("story", list(dict.fromkeys(mutant.plan for mutant in MUTANTS)))
 def test_only_a_whole_replica_is_a_source(story):
     run(1, story)
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize(("story", "owner", "name", "broken"), MUTANTS)
-def test_a_broken_rule_is_found(story, owner, name, broken):
-    with patch.object(owner, name, broken), pytest.raises(AssertionError):
-        run(1, story)
+class TestMutants(MutantTests):
+    mutants = MUTANTS
 
 
 def test_a_backup_reads_its_uploaded_runs_again_if_their_source_was_damaged(monkeypatch):

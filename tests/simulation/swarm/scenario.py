@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 from collections import ChainMap
 from collections.abc import Awaitable, Callable, Iterator, Sequence
-from contextlib import nullcontext
 from dataclasses import replace
 from pathlib import Path
 from typing import Final
@@ -16,7 +15,7 @@ from tests.simulation.faults.disks import is_indispensable
 from tests.simulation.faults.lasting import LASTING, machines_in
 from tests.simulation.faults.sickness import GRACE_S, SICKNESSES
 from tests.simulation.harness.shape import ZONES
-from tests.simulation.scenarios.scenario import MOVED_SECONDS, SCRUBBED, Failed, Mutate, Outcome, run_scenario
+from tests.simulation.scenarios.scenario import MOVED_SECONDS, SCRUBBED, Failed, Outcome, run_scenario
 from tests.simulation.scenarios.storm import ItemScenario
 from tests.simulation.swarm import damage
 from tests.simulation.swarm.disk_calls import DiskCalls
@@ -30,11 +29,11 @@ LOSING_LOGS: Final = ("wiped disk", "restored disk", "flipped bit in the log")
 LOG_REPLICAS_S: Final = 15.0
 
 
-def run_swarm(seed: int, plan: SwarmPlan | None = None, mutate: Mutate = nullcontext) -> Outcome:
-    """Run one seed from beginning to end. `mutate` breaks the code under test for the time of the run."""
+def run_swarm(seed: int, plan: SwarmPlan | None = None) -> Outcome:
+    """Run one seed from beginning to end."""
     plan = plan or draw_swarm(seed)
     with lowered(ChainMap(*map(LOWERED.get, plan.thresholds))):
-        outcome = run_scenario(lambda folder: _Swarm(seed, plan, folder), mutate).outcome()
+        outcome = run_scenario(lambda folder: _Swarm(seed, plan, folder)).outcome()
     return replace(outcome, about=f"{outcome.about}; {plan}", scenario="swarm")
 
 

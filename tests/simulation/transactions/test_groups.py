@@ -11,6 +11,9 @@ import pytest
 
 from tests.simulation.scenarios.scenario import run_scenario
 from tests.simulation.transactions.bursts import Bursts
+from tests.support.mutants.patches import replaced
+from tests.support.mutants.registry import Mutants
+from tests.support.mutants.suites import MutantTests
 from tests.support.tiers import tiered
 from trizone.storagenode.state.commands.transaction_groups import encode_group
 from trizone.storagenode.state.transactions import finishing
@@ -18,8 +21,8 @@ from trizone.storagenode.state.transactions.marks import Marks
 from trizone.storagenode.state.writes import pipeline
 
 
-def _violations(seed, mutate=nullcontext):
-    return run_scenario(partial(Bursts, seed), mutate).violations
+def _violations(seed):
+    return run_scenario(partial(Bursts, seed)).violations
 
 
 @pytest.mark.parametrize("seed", tiered(slow=[1], soak=range(2, 41)))
@@ -35,16 +38,27 @@ def _release_without_writes(items, held, stamp, position, *, commit, release=fin
     release(items, held, stamp, position, commit=commit and len({mark.attempt for mark in held.values()}) == 1)
 
 
-def _add_despite_marks(run, call, add=pipeline.WriteRun._add):
-    with patch.object(Marks, "current", (lambda *_: (None, 0)) if run._calls else Marks.current):
-        return add(run, call)
-
-
-@pytest.mark.parametrize(
-    "mutant",
-    [(pipeline.WriteRun, "_add", _add_despite_marks), (finishing, "release", _release_without_writes)],
-    ids=["prepares ignore marks", "commits in flight are invisible"],
+MUTANTS = Mutants(lambda seed, _: _violations(seed), seeds=range(1, 9))
+MUTANTS.add(
+    "commits in flight are invisible",
+    None,
+    "wrote .* instead of",
+    replaced(finishing, "release", _release_without_writes),
 )
-@pytest.mark.slow
-def test_a_wrong_group_is_found(mutant, mutant_seeds):
-    assert any(_violations(seed, partial(patch.object, *mutant)) for seed in mutant_seeds(8))
+
+
+@MUTANTS.register(None, "wrote .* instead of")
+def prepares_ignore_marks():
+    add = pipeline.WriteRun._add
+    no_marks = replaced(Marks, "current", lambda *_: (None, 0)).checked()
+
+    def heedless(run, call):
+        with no_marks if run._calls else nullcontext():
+            return add(run, call)
+
+    with replaced(pipeline.WriteRun, "_add", heedless):
+        yield
+
+
+class TestMutants(MutantTests):
+    mutants = MUTANTS

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from contextlib import nullcontext
 from functools import partial
 from types import SimpleNamespace
 
@@ -11,6 +10,9 @@ import pytest
 from tests.simulation.checkers.bank import all_items
 from tests.simulation.scenarios.scenario import run_scenario
 from tests.simulation.transactions.bursts import Bursts
+from tests.support.mutants.patches import replaced
+from tests.support.mutants.registry import Mutants
+from tests.support.mutants.suites import MutantTests
 from tests.support.tiers import tiered
 from trizone.cluster import ledger
 from trizone.storagenode.upkeep import ledger_sweep
@@ -39,7 +41,7 @@ def committed_rows_expire_at_once(monkeypatch):
 
 
 def _violations(seed):
-    return run_scenario(partial(ExpiringBursts, seed), nullcontext).violations
+    return run_scenario(partial(ExpiringBursts, seed)).violations
 
 
 @pytest.mark.parametrize("seed", tiered(slow=[1], soak=SEEDS))
@@ -47,7 +49,9 @@ def test_no_row_goes_before_the_marks_of_its_transaction(seed):
     assert not _violations(seed)
 
 
-@pytest.mark.slow
-def test_a_sweep_that_ignores_marks_is_found(monkeypatch, mutant_seeds):
-    monkeypatch.setattr(LedgerSweep, "_is_finished_here", lambda *_: True)
-    assert any("instead of" in violation for seed in mutant_seeds(39) for violation in _violations(seed))
+MUTANTS = Mutants(lambda seed, _: _violations(seed), seeds=range(1, 40))
+MUTANTS.add("the sweep ignores marks", None, "instead of", replaced(LedgerSweep, "_is_finished_here", lambda *_: True))
+
+
+class TestMutants(MutantTests):
+    mutants = MUTANTS

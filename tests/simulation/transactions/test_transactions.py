@@ -15,11 +15,12 @@ from tests.simulation.checkers.bank import all_items, marks_left
 from tests.simulation.checkers.replicas import converged, describe, unequal_replicas
 from tests.simulation.harness.client import SimulatedClient
 from tests.simulation.harness.cluster import Member, SimulatedCluster
-from tests.simulation.mutants.transactions import MUTANTS, PLANS, finding_seed
+from tests.simulation.mutants.transactions import MUTANTS, USUAL
 from tests.simulation.scenarios.bank import FREE_SECONDS, Plan, run_bank, start
 from tests.simulation.workloads.bank import ACCOUNTS, RECEIPTS
+from tests.support.mutants.suites import MutantTests
 from tests.support.simulated.virtual_loop import run_virtual
-from tests.support.tiers import distinct, tiered
+from tests.support.tiers import tiered
 from tests.support.waiting import until
 from trizone.api.http.messages import HttpRequest, HttpResponse
 
@@ -42,16 +43,14 @@ def test_money_neither_comes_up_nor_gets_lost(seed: int) -> None:
     assert outcome.transactions >= 40
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize("name", MUTANTS)
-def test_a_broken_rule_is_found(name, mutant_seeds):
-    assert finding_seed(name, mutant_seeds(12))
+class TestMutants(MutantTests):
+    mutants = MUTANTS
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("name", distinct(PLANS))
-def test_without_its_mutant_a_plan_finds_nothing(name: str) -> None:
-    outcome = run_bank(1, PLANS[name])
+@pytest.mark.parametrize("plan", MUTANTS.plans(except_for=[USUAL]))
+def test_without_its_mutant_a_plan_finds_nothing(plan):
+    outcome = run_bank(1, plan)
     assert not outcome.violations, outcome.report()
 
 

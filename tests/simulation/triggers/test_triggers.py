@@ -5,9 +5,10 @@ from __future__ import annotations
 import pytest
 
 from tests.simulation.harness.seeds import TRIGGERS_FAILED, for_seed, fresh_seeds
-from tests.simulation.mutants.triggers import MUTANTS, SPLITTING, finding_seed
+from tests.simulation.mutants.triggers import MUTANTS, SPLITTING
 from tests.simulation.scenarios.triggers import draw_triggers, run_triggers
-from tests.support.tiers import distinct, tiered
+from tests.support.mutants.suites import MutantTests
+from tests.support.tiers import tiered
 
 pytestmark = pytest.mark.extended
 
@@ -28,14 +29,12 @@ def test_a_seed_can_be_replayed():
     assert first.trace.text() == second.trace.text()
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize("name", MUTANTS)
-def test_a_broken_rule_is_found(name, mutant_seeds):
-    assert finding_seed(name, mutant_seeds(30))
+class TestMutants(MutantTests):
+    mutants = MUTANTS
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("name", distinct({name: each.plan for name, each in MUTANTS.items()}))
-def test_without_its_mutant_a_plan_finds_nothing(name):
-    outcome = run_triggers(1, MUTANTS[name].plan)
+@pytest.mark.parametrize("plan", MUTANTS.plans())
+def test_without_its_mutant_a_plan_finds_nothing(plan):
+    outcome = run_triggers(1, plan)
     assert not outcome.violations, outcome.report()

@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-from unittest.mock import patch
-
 import pytest
 
 from tests.simulation.harness.seeds import VECTORS_FAILED, for_seed, fresh_seeds
 from tests.simulation.harness.shape import Shape
-from tests.simulation.mutants.replication import patched
 from tests.simulation.scenarios.vectors import VectorsPlan, draw_vectors, run_vectors
+from tests.support.mutants.patches import replaced, wrapped
+from tests.support.mutants.registry import Mutants
+from tests.support.mutants.suites import MutantTests
 from tests.support.tiers import tiered
 from trizone.storagenode.vectors.blocks import VectorBlock
 from trizone.storagenode.vectors.cache import ReplicaBlocks
@@ -31,12 +31,21 @@ def hiding_the_cut(reply):
     return lambda self: (answer := reply(self)).ClearField("last_key") or answer
 
 
-MUTANTS = {
-    "writes do not reach the cache": lambda: patch.object(ReplicaBlocks, "before_write", lambda *_: None),
-    "replaced rows stay": lambda: patch.object(VectorBlock, "discard", lambda *_: None),
-    "winners are read as they are later": lambda: patched(VectorSearch, "take", forgetting_rows_before),
-    "a reply hides that it is cut short": lambda: patched(Ranking, "reply", hiding_the_cut),
-}
+MUTANTS = Mutants(run_vectors, seeds=range(1, 31))
+MUTANTS.add(
+    "writes do not reach the cache",
+    CALM,
+    "has a wrong result|misses",
+    replaced(ReplicaBlocks, "before_write", lambda *_: None),
+)
+MUTANTS.add("replaced rows stay", CALM, "has a wrong result|misses", replaced(VectorBlock, "discard", lambda *_: None))
+MUTANTS.add(
+    "winners are read as they are later",
+    CALM,
+    "has a wrong result",
+    wrapped(VectorSearch, "take", forgetting_rows_before),
+)
+MUTANTS.add("a reply hides that it is cut short", CALM, "misses", wrapped(Ranking, "reply", hiding_the_cut))
 
 
 @pytest.mark.parametrize("seed", tiered(fresh_seeds(1), slow=VECTORS_FAILED, soak=range(1, 13)))
@@ -54,7 +63,5 @@ def test_without_a_mutant_the_calm_plan_finds_nothing_and_can_be_replayed():
     assert first.trace.text() == second.trace.text()
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize("name", MUTANTS)
-def test_a_broken_rule_is_found(name, mutant_seeds):
-    assert any(run_vectors(seed, CALM, MUTANTS[name]).violations for seed in mutant_seeds(30))
+class TestMutants(MutantTests):
+    mutants = MUTANTS
