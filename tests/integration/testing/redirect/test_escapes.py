@@ -62,7 +62,10 @@ def home(tmp_path):
 @pytest.mark.extended
 def test_children_are_redirected_however_they_start(home):
     output = run_suite(home, *PYTEST, "--trizone-ci", "children.py")
-    assert "Trizone served 2 requests.\n15 passed" in output, output
+    warning = (
+        "Warning: a child process got Trizone's endpoint instead of 127.0.0.1:1; TRIZONE_KEEP_ENDPOINT=1 keeps that."
+    )
+    assert f"Trizone served 2 requests.\n{warning}\n15 passed" in output, output
 
 
 @pytest.mark.slow
