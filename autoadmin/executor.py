@@ -18,6 +18,7 @@ from functools import partial
 
 from trizone.autoadmin.catalog.actions import Action, AddReplica, ChangePartitions
 from trizone.autoadmin.catalog.changes import Catalog, CatalogChange, Counters, first_change
+from trizone.autoadmin.catalog.histories import on_branch
 from trizone.autoadmin.catalog.size_limit import check_growth, has_room
 from trizone.autoadmin.consensus.member import AdminMember, LeadershipLost, NotLeader
 from trizone.autoadmin.index_delay import IndexDelay
@@ -26,7 +27,7 @@ from trizone.autoadmin.plans.planner import plan_repairs, plan_tables
 from trizone.autoadmin.plans.situation import Rules, Situation
 from trizone.autoadmin.plans.view import View
 from trizone.cluster.catalog.convert import update_to_wire
-from trizone.cluster.catalog.encoder import CatalogEncoder
+from trizone.cluster.catalog.encoder import CatalogEncoder, with_leader_run
 from trizone.cluster.catalog.topology import Topology, UpdateRefused
 from trizone.cluster.runtime.clock import Clock
 from trizone.cluster.runtime.running_time import RunningTime
@@ -81,6 +82,10 @@ class Control:
         self._encoder = CatalogEncoder()
         self.inherited = 0, 0
         """The catalog's epoch and version when this member began to lead."""
+        self.awaits_adoption: Callable[[], bool] = lambda: False
+        """Returns whether a node's copy may replace the catalog. Nothing is planned meanwhile."""
+        self.run_id = 0
+        """Names this life of the member, and the catalog's branch that it writes."""
         self.view = View()
 
     @property
@@ -138,7 +143,7 @@ class Control:
                 self._check_newest()
                 raise
             if change is not None:
-                await member.propose(change)
+                await member.propose(on_branch(self.topology, change, self.run_id))
             else:
                 self._check_newest()
             return self.topology
@@ -153,6 +158,10 @@ class Control:
     def replicate_by(self, member: AdminMember) -> None:
         """From now on changes go through `member`."""
         self._member = member
+
+    def begin_run(self, run_id: int) -> None:
+        """Note the id of this life, which the member draws when it has loaded its state."""
+        self.run_id = run_id
 
     @property
     def serving(self) -> bool:
@@ -180,7 +189,7 @@ class Control:
             return False
         self._catalog = after
         self._messages.clear()
-        self._announce()
+        self.announce()
         return True
 
     def restore(self, catalog: Catalog) -> None:
@@ -188,7 +197,7 @@ class Control:
         self._encoder.encode(catalog.topology)  # fill its cache now: as a leader, the pause could cost the lease
         self._catalog = catalog
         self._messages.clear()
-        self._announce()
+        self.announce()
 
     def role_changed(self) -> None:
         """Machine: the role or the leader has changed."""
@@ -200,7 +209,7 @@ class Control:
             self._work.set()  # resume work left by a crash or the previous leader
         for listener in list(self._role_listeners):
             listener()
-        self._announce()
+        self.announce()
 
     def plan_soon(self) -> None:
         """Have the plan made again, because something that it waits for has happened."""
@@ -250,9 +259,11 @@ class Control:
         if message is None:
             update = self.topology.difference(epoch, version)
             if update.from_version:
-                message = update_to_wire(update).SerializeToString()
+                message = with_leader_run(update_to_wire(update).SerializeToString(), self.run_id)
             else:  # the whole catalog, which is encoded once and cached under (0, 0)
-                message = self._messages[0, 0] = self._messages.get((0, 0)) or self._encoder.encode(self.topology)
+                if (0, 0) not in self._messages:
+                    self._messages[0, 0] = with_leader_run(self._encoder.encode(self.topology), self.run_id)
+                message = self._messages[0, 0]
             self._messages[epoch, version] = message
         return message
 
@@ -269,7 +280,8 @@ class Control:
         finally:
             self.forget(changed.set)
 
-    def _announce(self) -> None:
+    def announce(self) -> None:
+        """Call all listeners."""
         for listener in list(self._listeners):
             listener()
 
@@ -281,7 +293,7 @@ class Control:
         while True:
             await self._work.wait()
             self._work.clear()
-            if not self._serving:
+            if not self._serving or self.awaits_adoption():
                 continue
             if not self.topology.version:  # a new cluster; watchers treat version 0 as no catalog
                 await self.attempt(self._first_change)
@@ -331,6 +343,8 @@ class Control:
 
         The planner yields None between its passes, which lets this pause for heartbeats and reports.
         """
+        if self.awaits_adoption():
+            return None
         action, spent, began = None, 0.0, self.now()
         self._repairs_due = self._look_by = began + REPAIR_SECONDS  # in case the plan fails
         for action in plan_repairs(catalog.topology, self.view, began, self._rules):

@@ -13,10 +13,12 @@ from __future__ import annotations
 import asyncio
 import logging
 from contextlib import suppress
+from functools import partial
 
 from trizone.autoadmin.adoption import Adoption
 from trizone.autoadmin.catalog.changes import with_node
 from trizone.autoadmin.catalog_sender import CatalogSender
+from trizone.autoadmin.consensus.member import NotLeader
 from trizone.autoadmin.executor import Control
 from trizone.autoadmin.foreign_peers import ForeignPeers
 from trizone.autoadmin.levels import Levels
@@ -87,13 +89,18 @@ class NodeSessions:
             await self._take_report(first)
             _log.info("storage node %s (%s) is here", first.node.name, first.node.zone, extra={"node": node})
             sender = CatalogSender(self._control, stream, *self._trusted_copy(first))
-            pushing = self._tasks.restarting("catalog_push", sender.run)
+            pushing = self._tasks.restarting("catalog_push", partial(self._push, first, sender))
             while (message := await stream.receive()) is not None:
                 await self._turns.take()
                 report = node_pb2.Report.FromString(message)
                 self._attester.heard(report)
                 if await self._refuse_old_node(first, stream):  # the cluster may require a newer version by now
                     break
+                if self._adoption.is_foreign(first):
+                    break  # its next session is refused, with the reason
+                if self._adoption.is_left_out(node):
+                    await self._adoption.consider()
+                    continue
                 if (report.unchanged or report.partial) and node not in self._control.view.nodes:
                     break  # the view has lost this node; its next session sends a full report
                 if report.unchanged:
@@ -111,7 +118,15 @@ class NodeSessions:
             if self._sessions.get(node) is stream:
                 del self._sessions[node]
                 self._control.lost(node)
+                self._adoption.lost(node)
                 _log.info("storage node %s is gone", first.node.name, extra={"node": node})
+
+    async def _push(self, first: node_pb2.Report, sender: CatalogSender) -> None:
+        """Send the node the catalog and its changes, unless and until that would overwrite a newer copy."""
+        with suppress(NotLeader):
+            await self._control.until(lambda _: not self._adoption.is_rival(first.node.node))
+            if self._control.serving and not self._adoption.is_foreign(first):
+                await sender.run()
 
     def _trusted_copy(self, report: node_pb2.Report) -> tuple[int, int]:
         """The version from which a node gets deltas, so that a failover does not send the whole catalog to all.
@@ -126,7 +141,11 @@ class NodeSessions:
         at = report.catalog_epoch, report.catalog_version
         resumes = report.resumes and self._control.now() - self._started_at > RESUME_WINDOW_S
         is_trusted = at == self._control.topology.at or (resumes and at <= self._control.inherited)
-        return at if is_trusted else (0, 0)
+        return at if is_trusted and not self._is_blank(report) else (0, 0)
+
+    def _is_blank(self, report: node_pb2.Report) -> bool:
+        """Return whether the node's copy has never had a table, although the catalog has."""
+        return report.HasField("history") and not report.history and bool(self._control.topology.history.id)
 
     async def _refuse_old_node(self, report: node_pb2.Report, stream: Stream) -> bool:
         """Refuse a node that is too old, unless its copy shows that this catalog is about to be replaced."""
@@ -150,9 +169,14 @@ class NodeSessions:
         `with_node` is tried first outside `change`, which queues behind all other changes. If every report waited
         there, a long queue would make the node seem silent.
         """
-        self._control.heard(report)
+        node, topology = report.node.node, self._control.topology
+        self._adoption.heard(report)
+        if self._is_blank(report) and (report.catalog_epoch, report.catalog_version) > topology.at:
+            report.catalog_epoch = report.catalog_version = 0  # those are versions of another catalog
+        if not self._adoption.is_left_out(node):
+            self._control.heard(report)
         await self._adoption.consider()
-        if not self._adoption.needed:
+        if not (self._adoption.needed or self._adoption.is_rival(node) or self._adoption.is_foreign(report)):
             place = node_from_wire(report.node)
             if with_node(self._control.catalog, place) is not None:
                 await self._control.change(lambda catalog: with_node(catalog, place))

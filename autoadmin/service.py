@@ -27,6 +27,7 @@ from trizone.autoadmin.calls.rows import RowRelay
 from trizone.autoadmin.calls.tables import Tables
 from trizone.autoadmin.calls.users import Users
 from trizone.autoadmin.catalog.lazy_partitions import is_clearable, with_followers, without_any_table
+from trizone.autoadmin.catalog.zones import ZoneCorrections
 from trizone.autoadmin.catalog_watches import CatalogWatches
 from trizone.autoadmin.consensus.gathering import Gathering
 from trizone.autoadmin.consensus.member import AdminMember, LeadershipLost, NotLeader
@@ -36,12 +37,14 @@ from trizone.autoadmin.early_ledger import provide_ledger
 from trizone.autoadmin.events import EventLog
 from trizone.autoadmin.executor import Control, Make
 from trizone.autoadmin.foreign_peers import ForeignPeers
+from trizone.autoadmin.identity_guard import MemberGuard
 from trizone.autoadmin.index_checks import IndexChecks
 from trizone.autoadmin.jobs import with_current_jobs
 from trizone.autoadmin.levels import Levels
 from trizone.autoadmin.node_attester import NodeAttester
 from trizone.autoadmin.node_sessions import NodeSessions
 from trizone.autoadmin.periodic import capacity_tasks, run_periodically
+from trizone.autoadmin.plans.namesakes import with_namesakes
 from trizone.autoadmin.plans.planner import outgrown
 from trizone.autoadmin.plans.situation import SMALL_SHARE, Rules
 from trizone.autoadmin.plans.summary import Summary, summary
@@ -51,6 +54,7 @@ from trizone.cluster.catalog.splits import SPLIT_METHOD
 from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.clients.archive import METHOD as ARCHIVE_METHOD
 from trizone.cluster.encryption.key_ring import KeyRing, key_ring_of
+from trizone.cluster.identity.checked_transport import CheckedTransport
 from trizone.cluster.net.transport import (
     Handlers,
     Server,
@@ -64,6 +68,7 @@ from trizone.cluster.objects.storage import ConfiguredStorage, ObjectStorage
 from trizone.cluster.runtime.clock import Clock, may_delete_by_age
 from trizone.cluster.runtime.executor import BlockingExecutor
 from trizone.cluster.runtime.random_source import RandomSource, SystemRandom
+from trizone.cluster.security.access import AUTO_ADMIN
 from trizone.cluster.settings import AutoAdminSettings
 from trizone.cluster.timekeeping.keeper import TimeKeeper
 from trizone.cluster.timekeeping.reporting import process_name
@@ -97,7 +102,7 @@ class AutoAdmin:
         process, where a node fails alone only by an injected fault.
         """
         self._settings = settings
-        self._transport = transport
+        self._transport = transport = CheckedTransport(transport, AUTO_ADMIN, settings, lambda: self.topology, clock)
         self._random = random or SystemRandom()
         rules = Rules(
             settings.replace_after, settings.rebuilds_at_once, settings.leaders, SMALL_SHARE, settings.log_replica_after
@@ -133,6 +138,7 @@ class AutoAdmin:
         self._events = EventLog()
         self._audit = OperatorAudit(lambda: self.topology, clock)
         self._periodic += [self._tables.drop_remains, lambda _: self._record_events(clock.wall())]
+        self._periodic += [ZoneCorrections(), lambda catalog: with_namesakes(catalog, self._control.view)]
         if lazy_partitions:
             self._tables.creates_lazy_partitions = True
             self._periodic.append(lambda catalog: with_followers(catalog, outgrown(self.topology, self._control.view)))
@@ -214,6 +220,8 @@ class AutoAdmin:
         `faults` are the fault controller's handlers. Raises StateError, SettingsError, and OSError for its port.
         """
         await self._gathering.load()
+        self._identity = MemberGuard(self._settings, self._transport, self._member, self._control)
+        self._periodic.append(self._identity.record_fork)
         await self.keys.check_start()
         self._server = await self._transport.serve(self._settings.listen, self._handlers(faults or Handlers()))
         self._member.start_work(self._control.run())
@@ -319,6 +327,7 @@ class AutoAdmin:
             unary={
                 **faults.unary,
                 **{name: partial(self._changed, self._audit.around(name, each)) for name, each in of_leader.items()},
+                **self._identity.handlers,
                 "Admin/RollCall": self.node_attester.answer,
                 "Admin/Refresh": self._refresh,
                 "Admin/Status": self._status,
@@ -369,6 +378,7 @@ class AutoAdmin:
         if not await self._leads() or not self._member.may_read:
             return self._elsewhere().SerializeToString()
         self._levels.report(request)
+        self._identity.note_refusals(request.refusals)
         return self._control.difference(request.epoch, request.version)
 
     async def _status(self, message: bytes) -> bytes:
@@ -386,5 +396,8 @@ class AutoAdmin:
             loads=self.splits.loads(),
             key_problem=self.keys.problem,
             node_failures=self.node_attester.failures,
+            region=self.region,
+            refusals=self._identity.refusals(),
+            catalog_problems=self._adoption.problems(),
             events=[*self._events.events, *self._audit.events()],
         ).SerializeToString()

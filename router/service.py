@@ -24,6 +24,7 @@ from trizone.cluster.blocks.scratch import Scratch
 from trizone.cluster.clients.admin import AdminClient
 from trizone.cluster.clients.commands import AdminConnection
 from trizone.cluster.faults.agent import FaultAgent
+from trizone.cluster.identity.checked_transport import CheckedTransport
 from trizone.cluster.monitoring import traffic
 from trizone.cluster.net.advertise import advertised
 from trizone.cluster.net.listener import Listener, bind
@@ -37,6 +38,7 @@ from trizone.cluster.runtime.pace import ClientActivity, TimeShare
 from trizone.cluster.runtime.random_source import RandomSource
 from trizone.cluster.runtime.step_runner import StepRunner
 from trizone.cluster.runtime.tasks import Tasks
+from trizone.cluster.security.access import ROUTER
 from trizone.cluster.security.credentials import Credentials, KnownKey
 from trizone.cluster.security.https import HttpsContext
 from trizone.cluster.security.secrets import Keyring
@@ -129,7 +131,10 @@ class Router:
         self._settings = settings
         self._fault_agent = FaultAgent(settings, transport)
         # All parts use this wrapper, so that injected network faults apply to them.
-        transport = self._fault_agent.transport
+        transport = CheckedTransport(
+            self._fault_agent.transport, ROUTER, settings, lambda: self.catalog.topology, clock
+        )
+        transport.describe(name=settings.name, auto_admins=settings.auto_admins)
         self.region = settings.region
         apis = list(map(ControlPlaneLimit().limited, apis))
         operations = operations_by_name(apis)
@@ -140,7 +145,9 @@ class Router:
         self._traffic = traffic.TrafficHistory(f"{settings.name} {clock.wall()}", self.requests.item_totals)
         metrics_address = advertised(metrics_address) or metrics_address
         self._record = common_pb2.RouterRecord(name=settings.name, metrics=metrics_address, pid=os.getpid())
-        self.catalog = RouterCatalog(transport, settings.cluster_id, settings.auto_admins, settings.seeds, self._record)
+        self.catalog: RouterCatalog = RouterCatalog(
+            transport, settings.cluster_id, settings.auto_admins, settings.seeds, self._record, transport.leader
+        )
         self.catalog.regions = settings.regions
         self.time_keeper = TimeKeeper(clock, transport, lambda: self.catalog.topology, settings.name)
         self.reachability = Reachability(transport, lambda: self.catalog.topology, clock)

@@ -6,6 +6,7 @@ replica, and a partition's `wanted_voters` are its replicas after any pending mo
 
 from __future__ import annotations
 
+from trizone.cluster.catalog.namesakes import namesakes_of
 from trizone.cluster.catalog.topology import MembershipChange, NodePlace, Partition, PartitionState
 from trizone.cluster.wire.common_pb2 import Refusal
 from trizone.storagenode.node import StorageNode
@@ -20,7 +21,8 @@ def waiting_for(node: StorageNode) -> str:
     if node.impairment.hung_s:  # its disk has stopped answering
         return node.impairment.detail
     # A node that lost its disk has a new id. It is not complete while its old id still holds replicas.
-    ids = {place.id for place in topology.nodes.values() if place.name == node.settings.name} | {own}
+    named = (place.id for place in topology.nodes.values() if place.name == node.settings.name)
+    ids = {own, *(each for each in named if own not in namesakes_of(topology, each))}
     now, behind = node.clock.boottime(), 0
     for partition in topology.partitions.values():
         is_wanted = any(place.node in ids for place in partition.wanted_voters)

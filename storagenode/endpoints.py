@@ -10,7 +10,8 @@ from __future__ import annotations
 from collections.abc import Callable
 from functools import partial
 
-from trizone.cluster.catalog.encoder import CatalogEncoder
+from trizone.cluster.catalog.encoder import CatalogEncoder, with_leader_run
+from trizone.cluster.identity.checked_transport import CheckedTransport
 from trizone.cluster.net.transport import Stream
 from trizone.cluster.timekeeping.keeper import TimeKeeper
 from trizone.cluster.wire import common_pb2, node_pb2, storage_pb2
@@ -37,7 +38,9 @@ class Endpoints:
         load: ServingLoad,
         is_stuck: Callable[[], bool],
         time_keeper: TimeKeeper,
+        transport: CheckedTransport,
     ) -> None:
+        self._transport = transport
         self.relay = Relay(parts)
         self.broken_links = partial(broken_links, parts, self.relay)
         self._settings = parts.settings
@@ -58,8 +61,10 @@ class Endpoints:
             return b""
         # Catalogs are ordered by `at`, their (epoch, version). A caller without a copy sends version 0.
         if request.version and self._topology().at <= (request.epoch, request.version):
-            return common_pb2.CatalogUpdate(cluster_id=request.cluster_id).SerializeToString()
-        return self._encoder.encode(self._topology())
+            update = common_pb2.CatalogUpdate(cluster_id=request.cluster_id).SerializeToString()
+        else:
+            update = self._encoder.encode(self._topology())
+        return with_leader_run(update, self._transport.leader.run)
 
     async def answer_status(self, message: bytes) -> bytes:
         """Node/Status: a full report, with the clocks and the broken links that this node knows."""
@@ -69,6 +74,7 @@ class Endpoints:
         report = self._reports.report()
         report.clocks.extend(self._time_keeper.known_states())
         report.broken_links.extend(self.broken_links())
+        report.refusals.extend(self._transport.refusals.shown())
         return report.SerializeToString()
 
     async def serve_requests(self, stream: Stream) -> None:

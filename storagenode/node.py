@@ -25,15 +25,19 @@ from typing import Any
 
 from trizone.cluster.blocks.scratch import Scratch
 from trizone.cluster.blocks.store_checks import VERIFY_METHOD
+from trizone.cluster.catalog.history import fork_problem
 from trizone.cluster.catalog.topology import NodePlace, Topology
 from trizone.cluster.clients.admin import AdminClient
 from trizone.cluster.features import Feature
 from trizone.cluster.flush_counts import CONTRADICTED, Attester, FlushCounts
+from trizone.cluster.identity.checked_transport import CheckedTransport
+from trizone.cluster.identity.clones import NODE_METHOD as CLAIM_METHOD
 from trizone.cluster.net.transport import Handlers, Server
 from trizone.cluster.requests.detours import RELAY_METHOD, REQUESTS_METHOD
 from trizone.cluster.requests.executor import Executor as RequestExecutor
 from trizone.cluster.requests.pushed_catalog import PushedCatalog
 from trizone.cluster.runtime.tasks import Tasks
+from trizone.cluster.security.access import STORAGE_NODE
 from trizone.cluster.settings import StorageNodeSettings
 from trizone.cluster.timekeeping.keeper import METHOD as TIME_METHOD
 from trizone.cluster.timekeeping.keeper import TimeKeeper
@@ -46,8 +50,9 @@ from trizone.storagenode.control.admin_session import AdminSession
 from trizone.storagenode.control.catalog_copy import load_catalog
 from trizone.storagenode.control.catalog_updates import CatalogUpdates
 from trizone.storagenode.control.catalog_writer import CatalogWriter
+from trizone.storagenode.control.identity_guard import IdentityGuard
 from trizone.storagenode.control.reports import Reports, ordered_drops
-from trizone.storagenode.core.identity import DowngradeGuard, start_identity
+from trizone.storagenode.core.identity import DowngradeGuard, IdentityError, start_identity
 from trizone.storagenode.core.local_catalog import LocalCatalog
 from trizone.storagenode.core.log_errors import LogContradicted, LogError
 from trizone.storagenode.core.store_errors import is_out_of_space
@@ -113,8 +118,8 @@ class StorageNode:
     def __init__(self, settings: StorageNodeSettings, seams: Seams) -> None:
         self.settings = settings
         self.clock = seams.clock
-        self.transport = seams.transport
         self._catalog = LocalCatalog()
+        self.transport = CheckedTransport(seams.transport, STORAGE_NODE, settings, self._catalog.current, seams.clock)
         self.timing = Timing(
             beat=settings.beat_interval,
             lease=settings.lease,
@@ -145,8 +150,10 @@ class StorageNode:
         self._metrics_address = metrics_address
         executor, disk = self._seams.executor, self._seams.disk
         await when_there_is_room(self._recover, self._opened.close, executor, self.space, disk, self.settings.data)
+        guard = await self._claim_identity()
         handlers = Handlers(
             unary={
+                CLAIM_METHOD: guard.clones.answer_claim,
                 "Node/Catalog": self._endpoints.answer_catalog,
                 "Node/Status": self._endpoints.answer_status,
                 TIME_METHOD: self.time_keeper.serve,
@@ -163,6 +170,33 @@ class StorageNode:
             },
         )
         self._server = await self.transport.serve(self.settings.listen, handlers)
+        self.transport.describe(address=self.address)
+
+    async def _claim_identity(self) -> IdentityGuard:
+        """Check that the data is neither another fork's nor a running node's. Raises IdentityError."""
+        settings, roll_call = self.settings, self.attester.roll_call
+        self.transport.describe(
+            name=settings.name,
+            node=self.identity.node,
+            run=roll_call.run,
+            address=settings.advertise or settings.listen,
+            auto_admins=settings.auto_admins,
+        )
+        guard = IdentityGuard(self.transport, roll_call, self.tasks)
+        try:
+            if problem := fork_problem(self.topology.history.fork, settings.fork):
+                raise IdentityError(problem)
+            if self.identity.incarnation > 1 and not settings.ephemeral:
+                await guard.claim()
+        except IdentityError:
+            self._spare_stores()
+            raise
+        return guard
+
+    def _spare_stores(self) -> None:
+        """Note that the stores are not why this run ends, so that repeated starts do not discard them."""
+        with suppress(OSError):
+            stop_files.record_steady(self._seams.disk, self.settings.data)
 
     def _recover(self) -> None:
         settings, seams = self.settings, self._seams
@@ -205,13 +239,12 @@ class StorageNode:
             self.tasks.essential(self._stop_when_asked())
             await self.tasks.wait()
             await self._close()
-        except LogError as error:
+        except (LogError, IdentityError) as error:
             if isinstance(error, LogContradicted):
                 # A leader lacks entries that are committed here. Block later starts: after a power cut, this node would
                 # no longer know that they are committed, and would let the only copy be overwritten.
                 await self.attester.forbid_starts(CONTRADICTED)
-            with suppress(OSError):  # the stores are not the cause, so repeated starts must not discard them
-                stop_files.record_steady(self._seams.disk, self.settings.data)
+            self._spare_stores()
             raise
         finally:
             await self.tasks.stop()
@@ -362,7 +395,9 @@ class StorageNode:
             has_key_service=self._seams.ring is not None,
             flush_counts=self.attester.roll_call.flush_counts,
         )
-        self.session = AdminSession(clock, self.reports, transport, settings.auto_admins, settings.report_interval)
+        self.session = AdminSession(
+            clock, self.reports, transport, settings.auto_admins, settings.report_interval, transport.leader
+        )
         admin = AdminClient(transport, settings.auto_admins)
         usage = UsageReporter(self.identity.node, admin, clock, self._catalog.current)
         self.meters = usage.meters
@@ -442,7 +477,7 @@ class StorageNode:
         lazy, expects = self.registry if self._seams.lazy_partitions else None, self.splits.participants.expects
         dispatcher = Dispatcher(replicas.get, expects, reads, writes, space, clock, self.load, lazy)
         self._endpoints: Endpoints = Endpoints(
-            parts, self.reports, dispatcher, self.load, self.elections.disk_hangs, self.time_keeper
+            parts, self.reports, dispatcher, self.load, self.elections.disk_hangs, self.time_keeper, self.transport
         )
         self._loops.append(self.monitor.run)
 

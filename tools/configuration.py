@@ -34,6 +34,9 @@ SIZES = ((1 << 30, "GiB"), (1 << 20, "MiB"), (1 << 10, "KiB"))
 EXAMPLES: dict[str, object] = {
     "console_url": "http://127.0.0.1:8100",
     "cluster_id": "orders-test",
+    "fork": "9f2c41d7",
+    "fork_regions": ["us-east-1", "eu-west-1"],
+    "launch_id": "5be01c6a",
     "join_token": "use-a-random-secret",
     "regions_token": "use-another-secret",
     "tls_certificate": "certs/node-1.pem",

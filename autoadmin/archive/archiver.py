@@ -242,7 +242,7 @@ class Archiver:
         await self._stop_tables()
         topology = control.topology
         most_have_reported = 2 * len(control.view.nodes) > len(topology.nodes)
-        if not most_have_reported or control.view.newest_copy > topology.at:
+        if not most_have_reported or control.awaits_adoption():
             await asyncio.sleep(REPORTS_S)
         else:
             await control.change(lambda catalog: with_fork(catalog, claim.root, claim.divergence, now, random))

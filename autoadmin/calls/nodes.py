@@ -10,7 +10,7 @@ from __future__ import annotations
 import logging
 from collections import Counter
 
-from trizone.autoadmin.adoption import Adoption
+from trizone.autoadmin.adoption import NOT_ADOPTED, Adoption
 from trizone.autoadmin.catalog.changes import Catalog, CatalogChange
 from trizone.autoadmin.catalog.membership import with_draining, without_nodes
 from trizone.autoadmin.executor import Control
@@ -18,6 +18,7 @@ from trizone.autoadmin.plans.situation import Situation, choose
 from trizone.cluster.catalog.convert import node_to_wire
 from trizone.cluster.catalog.topology import NodePlace, Topology
 from trizone.cluster.wire import admin_pb2
+from trizone.dynamo.errors import ApiError
 
 _log = logging.getLogger(__name__)
 
@@ -39,7 +40,12 @@ class Nodes:
         request = admin_pb2.NodeRequest.FromString(message)
         try:
             self._check(request)
-            reply = await self._changed(request) if request.change else admin_pb2.NodeReply(nodes=self._states())
+            if request.change == admin_pb2.NodeRequest.ADOPT:
+                reply = await self._adopted(request.node)
+            elif request.change:
+                reply = await self._changed(request)
+            else:
+                reply = admin_pb2.NodeReply(nodes=self._states())
         except NodeRequestRefused as refused:
             reply = admin_pb2.NodeReply(error_message=str(refused))
         return reply.SerializeToString()
@@ -47,8 +53,15 @@ class Nodes:
     def _check(self, request: admin_pb2.NodeRequest) -> None:
         if request.cluster_id != self._cluster_id:
             raise NodeRequestRefused(f"This auto-admin is of cluster {self._cluster_id}, not of {request.cluster_id}.")
-        if self._adoption.needed:
-            raise NodeRequestRefused("Auto-admin lost its catalog and is about to take over the storage nodes' copy.")
+        if self._adoption.needed and request.change != admin_pb2.NodeRequest.ADOPT:
+            raise NodeRequestRefused(NOT_ADOPTED)
+
+    async def _adopted(self, node: str) -> admin_pb2.NodeReply:
+        try:
+            await self._adoption.order(node)
+        except ApiError as error:
+            raise NodeRequestRefused(error.message) from None
+        return admin_pb2.NodeReply()
 
     async def _changed(self, request: admin_pb2.NodeRequest) -> admin_pb2.NodeReply:
         """Remove a node, or start or cancel its drain, and reply with its new state."""

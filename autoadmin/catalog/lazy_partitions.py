@@ -15,6 +15,7 @@ from itertools import islice
 from typing import Final
 
 from trizone.autoadmin.catalog.changes import Catalog, CatalogChange, next_change
+from trizone.cluster.catalog.history import HISTORIES
 from trizone.cluster.catalog.record_map import where
 from trizone.cluster.catalog.splits import SUMMARIES
 from trizone.cluster.catalog.throttling import policy_of
@@ -61,13 +62,13 @@ def without_any_table(catalog: Catalog) -> CatalogChange | None:
 def is_clearable(topology: Topology) -> bool:
     """Return whether the cluster would be as new without its tables, and all of their partitions are lazy.
 
-    Of its own state, it may have only the table of transactions (`LEDGER`) and the statistics of splits (`SUMMARIES`).
+    Of its own state, it may have only its history, the table of transactions and the statistics of splits.
     """
     tables = [record.table for record in topology.tables.values()]
     return (
         all(map(Partition.is_lazy, topology.partitions.values()))
         and all(each.internal in ("", LEDGER) and not (each.archived or each.destinations) for each in tables)
-        and topology.records.keys() <= {SUMMARIES.name}
+        and topology.records.keys() <= {SUMMARIES.name, HISTORIES.name}
         and not topology.users
         and not any(node.draining for node in topology.nodes.values())
     )

@@ -25,6 +25,7 @@ from typing import Any, Protocol
 
 from trizone.autoadmin.catalog.changes import Catalog, CatalogChange
 from trizone.autoadmin.consensus.attester import MemberAttester
+from trizone.autoadmin.consensus.peers import METHOD as MEMBER_METHOD
 from trizone.autoadmin.consensus.peers import MemberContact, Peer
 from trizone.autoadmin.consensus.proposals import PendingChanges
 from trizone.autoadmin.consensus.records import MemberRecord
@@ -379,7 +380,14 @@ class AdminMember:
 
         If it is this member itself, or too old for the cluster's feature level, its replica id is reset to 0 (unknown).
         """
+        for other in self.peers:
+            if other is not peer and other.replica == peer.replica:  # the answer for one of the two names is stale
+                self.transport.redial(peer.address, MEMBER_METHOD)
+                self.transport.redial(other.address, MEMBER_METHOD)
+                other.replica = 0  # or it would keep taking that replica's entries, even if it never answers again
+                peer.wake()
         if peer.replica == self.record.replica:
+            self.transport.redial(peer.address, MEMBER_METHOD)
             if peer.address:
                 _log.error("%s is this auto-admin itself, and not one of its peers", peer.address)
             peer.replica = 0

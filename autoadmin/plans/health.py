@@ -7,11 +7,13 @@ one.
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from functools import cached_property
 
 from trizone.autoadmin.plans.view import SILENT_SECONDS, View
+from trizone.cluster.catalog.namesakes import namesakes_of
 from trizone.cluster.catalog.topology import Topology
 
 SUCCESSOR_SILENCE_S = 2 * SILENT_SECONDS
@@ -83,14 +85,17 @@ def health(topology: Topology, view: View, now: float, replace_after: float) -> 
 def _successors(topology: Topology, live: frozenset[int], silence: Mapping[int, float]) -> Iterator[tuple[int, int]]:
     """Yield (silent node, live node) for each silent node whose name a live node now uses.
 
-    The silent node's disk was wiped or replaced, so it never returns.
+    The silent node's disk was wiped or replaced, so it never returns. That is ruled out if both were heard together.
 
     The match is by name because addresses are reassigned, for example among containers. If the address matches too, the
     wait is shorter, since two processes cannot serve one address.
     """
-    live_by_name = {topology.nodes[node].name: node for node in sorted(live)}
+    live_by_name = defaultdict(list)
+    for node in live:
+        live_by_name[topology.nodes[node].name].append(node)
     for node, seconds in silence.items():
-        successor = live_by_name.get(topology.nodes[node].name)
+        candidates = set(live_by_name[topology.nodes[node].name]).difference(namesakes_of(topology, node))
+        successor = max(candidates, default=None)
         if successor is None:
             continue
         has_its_address = topology.nodes[successor].address == topology.nodes[node].address

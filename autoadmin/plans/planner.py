@@ -54,8 +54,8 @@ def plan_repairs(topology: Topology, view: View, now: float, rules: Rules) -> It
     A plan changes each partition at most once, so the next step is based on the updated record.
     None is yielded between passes over the partitions, so that the caller can do other work.
     """
-    if not view.nodes or view.newest_copy > topology.at:
-        return  # no node has reported yet, or auto-admin has lost its state and knows less than they do
+    if not view.nodes:
+        return  # no node has reported yet
     situation = Situation.of(topology, view, now, rules)
     yield from situation.prepare()
     budget = Budget.of(situation)

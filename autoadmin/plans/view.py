@@ -111,8 +111,6 @@ class View:
     heard: Mapping[int, float] = field(default_factory=dict)
     since: float | None = None
     last_report_at: float = 0.0
-    newest_copy: tuple[int, int] = (0, 0)
-    """The highest `catalog_at` of the nodes."""
 
     def with_report(self, report: node_pb2.Report, now: float) -> View:
         """The view after a report that came at `now`."""
@@ -132,17 +130,13 @@ class View:
         seen = replace(seen, at=now, cpu_busy=report.cpu_busy, cpu_spare=report.cpu_spare)
         since = now if self.since is None or now - self.last_report_at > DEAF_SECONDS else self.since
         heard = {**self.heard, **dict.fromkeys(report.heard_nodes, now), node: now}
-        # If the node's catalog has gone back, `newest_copy` may have been its old version, and is computed anew.
-        others = self.without(node) if seen.catalog_at < self.nodes.get(node, seen).catalog_at else self
-        return View({**self.nodes, node: seen}, heard, since, now, max(others.newest_copy, seen.catalog_at))
+        return View({**self.nodes, node: seen}, heard, since, now)
 
     def without(self, node: int) -> View:
         """The view once the node's session has ended."""
         nodes = dict(self.nodes)
         nodes.pop(node, None)
-        if any(seen.catalog_at == self.newest_copy for seen in nodes.values()):
-            return replace(self, nodes=nodes)
-        return replace(self, nodes=nodes, newest_copy=max((seen.catalog_at for seen in nodes.values()), default=(0, 0)))
+        return replace(self, nodes=nodes)
 
     def live(self, now: float) -> frozenset[int]:
         """Nodes with a session that reported lately."""

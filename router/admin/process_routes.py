@@ -7,6 +7,7 @@ from typing import Final
 from urllib.parse import unquote
 
 from trizone.api.http.messages import HttpRequest
+from trizone.cluster.net.envelope import Envelope
 from trizone.cluster.net.transport import Transport, TransportError
 from trizone.cluster.process_report import METHODS, PATH, RELAY_PATH, ProcessReporter
 from trizone.cluster.security.access import AUTO_ADMIN, REPLICATOR, STORAGE_NODE
@@ -42,8 +43,9 @@ def process_routes(
         }
         if address not in roles:
             raise validation("This router knows no process at that address")
+        to = Envelope(next((node.id for node in catalog.topology.nodes.values() if node.address == address), 0))
         try:
-            report = await transport.call(address, METHODS[roles[address]], cluster_id, RELAY_TIMEOUT_S)
+            report = await transport.call(address, METHODS[roles[address]], cluster_id, RELAY_TIMEOUT_S, to)
         except (TransportError, OSError) as error:
             raise validation(str(error)) from None  # the one type of error whose text the command shows
         if not report:

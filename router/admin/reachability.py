@@ -12,7 +12,8 @@ from functools import partial
 from math import inf
 from typing import Final
 
-from trizone.cluster.catalog.topology import Topology
+from trizone.cluster.catalog.topology import NodePlace, Topology
+from trizone.cluster.net.envelope import Envelope
 from trizone.cluster.net.transport import Transport, TransportError
 from trizone.cluster.runtime.clock import Clock
 from trizone.cluster.runtime.running_time import RunningTime
@@ -58,7 +59,7 @@ class Reachability:
         self._known_at = self._clock.boottime()
 
     async def _any_answers(self) -> bool:
-        calls = {start(partial(self._answers, node.address)) for node in self._topology().nodes.values()}
+        calls = {start(partial(self._answers, node)) for node in self._topology().nodes.values()}
         # This clock leaves out the router's own stalls, which must not count as the nodes' silence.
         time = RunningTime(self._clock, 2 * _STEP_SECONDS)
         until = time.now() + SILENCE_SECONDS
@@ -71,9 +72,9 @@ class Reachability:
         finally:
             await stop(*calls)
 
-    async def _answers(self, address: str) -> bool:
+    async def _answers(self, node: NodePlace) -> bool:
         try:
-            await self._transport.call(address, _METHOD, b"", STALE_SECONDS)
+            await self._transport.call(node.address, _METHOD, b"", STALE_SECONDS, Envelope(node.id))
         except (TransportError, OSError):
             return False
         return True

@@ -10,6 +10,7 @@ from typing import Protocol
 
 from trizone.cluster.clients.admin import RESUME_WINDOW_S, AdminClient, Updates
 from trizone.cluster.features import SUPPORTED_LEVEL
+from trizone.cluster.identity.leader_contact import LeaderContact
 from trizone.cluster.net.transport import Stream, Transport, TransportError
 from trizone.cluster.runtime.clock import Clock
 from trizone.cluster.runtime.tasks import Tasks
@@ -63,10 +64,11 @@ class AdminSession:
         transport: Transport,
         addresses: Sequence[str],
         interval: float,
+        contact: LeaderContact | None = None,
     ) -> None:
         self._clock = clock
         self._reports = reports
-        self._admin = AdminClient(transport, addresses)
+        self._admin = AdminClient(transport, addresses, contact)
         self._interval = interval
         self._changed = asyncio.Event()
         self._updated_at = NEVER

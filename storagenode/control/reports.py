@@ -103,6 +103,8 @@ class Reports:
             # After a refused update (`gap`), claiming to have no catalog makes auto-admin send all of it.
             catalog_epoch=0 if self._catalog.gap else self._catalog.topology.epoch,
             catalog_version=0 if self._catalog.gap else self._catalog.topology.version,
+            history=self._catalog.topology.history.id,
+            branch=self._catalog.topology.history.branch,
             pid=os.getpid(),
             disk_free=self._space.free,
             disk_size=self._volume.size,

@@ -17,6 +17,7 @@ from collections.abc import Callable
 from typing import Protocol
 
 from trizone.cluster.catalog import convert
+from trizone.cluster.net.envelope import Envelope
 from trizone.cluster.net.sender import Sender
 from trizone.cluster.net.transport import Stream, Transport, TransportError
 from trizone.cluster.runtime.clock import Clock
@@ -449,7 +450,7 @@ class PeerLink:
 
     async def open(self, method: str) -> Stream:
         """Open a new stream to that node. Raises TransportError."""
-        return await self._transport.open_stream(self.address, method)
+        return await self._transport.open_stream(self.address, method, Envelope(self.node))
 
     async def pause(self) -> None:
         """Wait before reconnecting."""

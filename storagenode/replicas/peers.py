@@ -35,7 +35,7 @@ from trizone.replication.heartbeats import Beat, FollowerBeats, LeaderBeats
 from trizone.replication.lease import NEVER
 from trizone.replication.messages import AppendReply, Message, VoteReply, is_binding_vote
 from trizone.replication.node.pacing import Lateness
-from trizone.replication.roll_call import RollCall
+from trizone.replication.roll_call import RollCall, run_of
 from trizone.replication.timing import Timing
 from trizone.storagenode.core.identity import Identity
 from trizone.storagenode.replicas.appends import append_from_wire
@@ -336,6 +336,8 @@ class Peers:
                 elif content == "votes":
                     self._take_votes(frame.votes, frame.from_node)
                     await asyncio.sleep(0)  # more frames may be buffered
+                elif self._roll_call.has_retired(frame.from_node, run_of(frame.stamp)):
+                    return  # its next stream is refused, with the reason
                 elif frame.roll_call and self._is_addressed(frame):  # a refused node must learn why
                     outbox.push(self.frame(frame.from_node))
         finally:

@@ -20,9 +20,11 @@ from typing import Final
 
 from trizone.cluster.clients.roll_call import CALL_TIMEOUT_S, METHOD
 from trizone.cluster.flush_counts import Attester
+from trizone.cluster.identity.clones import replaced_refusal
 from trizone.cluster.net.transport import TransportError
 from trizone.cluster.wire import node_pb2
 from trizone.dynamo.backoff import Backoff
+from trizone.storagenode.core.identity import IdentityError
 from trizone.storagenode.core.log_errors import LogForgotten
 from trizone.storagenode.replicas.node_parts import NodeParts
 
@@ -50,6 +52,8 @@ async def run_roll_call(parts: NodeParts, attester: Attester) -> None:
         for address in parts.settings.auto_admins:
             parts.tasks.essential(_ask_auto_admin(parts, attester, address))
     evidence = await attester.loss()
+    if attester.roll_call.is_replaced:
+        raise IdentityError(str(replaced_refusal("the cluster", f"storage node {parts.settings.name}")))
     raise LogForgotten(evidence)
 
 

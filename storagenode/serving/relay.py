@@ -13,6 +13,7 @@ from typing import Final, NamedTuple
 
 from google.protobuf.message import DecodeError
 
+from trizone.cluster.net.envelope import Envelope
 from trizone.cluster.net.transport import Stream, TransportError
 from trizone.cluster.requests.detours import REQUESTS_METHOD
 from trizone.cluster.runtime.tasks import start, stop
@@ -54,7 +55,8 @@ class Relay:
         self.streams[caller] = Relayed(request.source[:SOURCE_CHARACTERS_MAX], place.id, self._clock.boottime())
         try:
             with suppress(TransportError, OSError):
-                await _join(caller, await self._transport.open_stream(place.address, REQUESTS_METHOD), opening)
+                target = await self._transport.open_stream(place.address, REQUESTS_METHOD, Envelope(place.id))
+                await _join(caller, target, opening)
         finally:
             del self.streams[caller]
 

@@ -25,6 +25,7 @@ from functools import partial
 from math import inf
 from typing import Final
 
+from trizone.cluster.net.envelope import Envelope
 from trizone.cluster.net.transport import TransportError
 from trizone.cluster.wire import replication_pb2
 from trizone.dynamo.backoff import Backoff
@@ -327,7 +328,9 @@ class Installer:
             _Request(cluster_id=self._cluster_id, from_node=self._node, to_node=node, partition=hosted.partition_id)
         )
         try:
-            answer = await self._transport.call(address, METHOD, request.SerializeToString(), CALL_TIMEOUT_S)
+            answer = await self._transport.call(
+                address, METHOD, request.SerializeToString(), CALL_TIMEOUT_S, Envelope(node)
+            )
         except TransportError as error:
             if node not in self._unanswered_at:
                 _log.warning("a snapshot's next chunk did not come: %s", error)

@@ -11,6 +11,7 @@ import asyncio
 from collections.abc import Mapping
 from typing import Final
 
+from trizone.cluster.net.envelope import Envelope
 from trizone.cluster.net.transport import TransportError
 from trizone.cluster.wire.replication_pb2 import SplitReply, SplitRequest
 from trizone.storagenode.replicas.hosted import HostedReplica
@@ -63,7 +64,9 @@ class MemberCalls:
         if link is None or now - link.beats.last_answer_at > CALL_TIMEOUT_S + self._peers.lateness.stalled(now):
             return SplitReply(state=SplitReply.ABSENT)
         try:
-            answer = await self._transport.call(link.address, METHOD, request.SerializeToString(), CALL_TIMEOUT_S)
+            answer = await self._transport.call(
+                link.address, METHOD, request.SerializeToString(), CALL_TIMEOUT_S, Envelope(link.node)
+            )
         except TransportError:
             return SplitReply(state=SplitReply.ABSENT)
         return SplitReply.FromString(answer)

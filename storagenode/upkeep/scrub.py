@@ -13,6 +13,7 @@ from collections.abc import Callable, Iterable
 from functools import partial
 from typing import Final
 
+from trizone.cluster.net.envelope import Envelope
 from trizone.cluster.net.transport import TransportError
 from trizone.cluster.runtime.pace import Pace
 from trizone.cluster.wire import replication_pb2
@@ -216,7 +217,9 @@ class Scrub:
         if address is None:
             return []
         try:
-            answer = await self._transport.call(address, METHOD, request.SerializeToString(), CALL_TIMEOUT_S)
+            answer = await self._transport.call(
+                address, METHOD, request.SerializeToString(), CALL_TIMEOUT_S, Envelope(node)
+            )
         except TransportError:
             return []  # the next round asks again
         return list(replication_pb2.SumsReply.FromString(answer).replicas)

@@ -47,8 +47,8 @@ MAY_IMPORT = {
 LAYERS = {
     "trizone": "dynamo replication cluster formats api router storagenode autoadmin replicator "
     "toolkit cache data_tools operator_tools testing scenario console cli",
-    "trizone.cluster": "wire system runtime catalog security objects net encryption archive timekeeping clients "
-    "monitoring faults requests blocks consumer",
+    "trizone.cluster": "wire system runtime catalog security objects net identity encryption archive timekeeping "
+    "clients monitoring faults requests blocks consumer",
     "trizone.api": "http shapes partiql tables scaling stacks",
     "trizone.router": "core queueing jobs reads tables transactions streams backups transfers items access regions "
     "triggers stacks apis admin faults",
@@ -74,7 +74,11 @@ ONLY_IN = {
         "storagenode/storage/lmdb_environment.py",
         "autoadmin/consensus/state.py",
     ),
-    "grpc": ("trizone/cluster/net/grpc_transport.py", "trizone/cluster/net/grpc_security.py"),
+    "grpc": (
+        "trizone/cluster/net/grpc_transport.py",
+        "trizone/cluster/net/grpc_security.py",
+        "trizone/cluster/net/grpc_channels.py",
+    ),
     "cryptography": (
         "trizone/cluster/encryption/envelope.py",
         "trizone/cluster/security/secrets.py",

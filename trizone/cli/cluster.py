@@ -25,7 +25,17 @@ def define_cluster(cluster: Parser) -> None:
     init.add_argument("--region", type=region_name, default="us-east-1", help="give the cluster this region")
     init.add_argument("--admin", action="store_true", help="also make a first user (admin.toml) and access-keys.key")
     init.add_argument("--keep", action="store_true", help="do nothing if the file is there already")
+    fork = cluster.add_subcommand("fork", "give a stopped copy of a cluster on servers its own identity", _fork)
+    fork.add_argument(
+        "files", type=Path, nargs="+", metavar="FILE", help="each of the copy's settings files that has cluster_id"
+    )
     add_backup_commands(cluster)
+
+
+def _fork(arguments: argparse.Namespace) -> None:
+    from trizone.cli.cluster_fork import fork
+
+    fork(arguments.files)
 
 
 def _init(arguments: argparse.Namespace) -> None:

@@ -8,6 +8,7 @@ import sys
 from dataclasses import asdict
 from pathlib import Path
 
+from trizone.errors import CommandError
 from trizone.toolkit.client import client_for
 from trizone.toolkit.client.target import DATA_DEFAULT, add_target
 from trizone.toolkit.terminal.arguments import Parser
@@ -27,6 +28,10 @@ def define_node(node: Parser) -> None:
         if action != "list":
             command.add_argument("node", metavar="NODE", help="the node's name or id")
     _add_recover(node)
+    adopt = node.add_subcommand("adopt", "continue with a node's copy of the catalog, when the status asks", _adopt)
+    add_target(adopt)
+    adopt.add_argument("node", metavar="NODE", help="the node's name or id")
+    adopt.add_argument("--unsafe", action="store_true", help="go ahead, although tables and users may be lost")
 
 
 def _add_recover(node: Parser) -> None:
@@ -67,6 +72,19 @@ def _recover(arguments: argparse.Namespace) -> None:
     from trizone.cli.node_recovery import recover
 
     recover(arguments)
+
+
+def _adopt(arguments: argparse.Namespace) -> None:
+    from trizone.cluster.clients.commands import ManageNodes
+
+    if not arguments.unsafe:
+        raise CommandError(
+            "Adopting one node's catalog gives up the tables, users and settings that only other copies have. "
+            "Nothing was changed. Start the missing nodes if you can, and otherwise add --unsafe.",
+            code=1,
+        )
+    client_for(arguments).run(ManageNodes("adopt", arguments.node))
+    print(f"The cluster continues with the catalog of node {arguments.node}.")
 
 
 def _manage(arguments: argparse.Namespace) -> None:

@@ -14,7 +14,14 @@ from trizone.cluster.catalog.splits import INTERNAL_NAME
 from trizone.cluster.clients.commands import NodeStatus
 from trizone.toolkit.client.clock_status import describe_clocks
 from trizone.toolkit.client.sickness_status import describe_impairments
-from trizone.toolkit.client.status_model import PartitionStatus, ReplicaStatus, Status, TableStatus, health_of
+from trizone.toolkit.client.status_model import (
+    PartitionStatus,
+    ReplicaStatus,
+    Status,
+    TableStatus,
+    health_of,
+    identity_findings,
+)
 from trizone.toolkit.terminal.text import GREEN, RED, YELLOW, Styled, counted, print_table, printable
 
 COLOURS = {
@@ -29,6 +36,9 @@ _OPTIONAL_JSON_FIELDS = (
     "impaired",
     "slow_nodes",
     "broken_links",
+    "refusals",
+    "catalog_problems",
+    "node_warnings",
     "clocks",
     "unevaluable_denies",
     "unmatched_denies",
@@ -72,7 +82,7 @@ def show(status: Status, *, as_json: bool, details: bool = False) -> None:
     for finding, remedy in describe_impairments(status.impaired, status.slow_nodes, status.broken_links):
         print(f"\n{printable(finding)}\n  {printable(remedy)}")
     _show_problems(status)
-    for line in describe_clocks(status.clocks):
+    for line in (*identity_findings(status), *describe_clocks(status.clocks)):
         print(f"\n{printable(line)}")
     _show_hot(status)
     _show_archive(status)

@@ -143,6 +143,10 @@ class Feature(IntEnum):
     """Restores, imports and backfills send `Block` requests, which leaders log as BLOCK entries. A TOUCH entry may open
     a round of blocks, and nodes serve `Node/Verify`."""
 
+    IDENTITIES = 39
+    """Every call has an envelope, and the catalog records its history. Both concern one region alone, so they begin
+    with the required level."""
+
 
 SUPPORTED_LEVEL = int(max(Feature))
 """The highest level that this version can read."""

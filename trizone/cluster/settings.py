@@ -24,6 +24,7 @@ ACCOUNT = r"^[0-9]{12}\Z"
 ARCHIVE = r"^(file:///[^\x00]+|s3://[a-zA-Z0-9][\w.-]+(/\w[\w.-]*)*/?)?\Z"
 REGION_ARCHIVE = r"^[^\s=]+=(file:///[^\x00-\x1f]+|s3://[a-zA-Z0-9][\w.-]+(/\w[\w.-]*)*/?)\Z"
 ENDPOINT = r"^(https?://[a-zA-Z0-9_.:\[\]-]+(/[a-zA-Z0-9_./-]*)?)?\Z"
+FORK = r"^([a-z0-9-]+(\.[a-z0-9-]+)*)?\Z"
 WORD = r"^[!-~]*\Z"
 DEFAULT_ACCOUNT_ID = "000000000000"
 FORMS = {
@@ -31,6 +32,7 @@ FORMS = {
     ARCHIVE: "file:///folder or s3://bucket/prefix",
     REGION_ARCHIVE: "region=file:///folder or region=s3://bucket/prefix",
     ENDPOINT: "http(s)://host:port",
+    FORK: "a-z, 0-9 and dashes, with a dot before each further fork",
     WORD: "ASCII without spaces",
     HOST_PORT: "host:port",
     HOST_PORT_OR_NOTHING: "host:port",
@@ -56,6 +58,12 @@ class Settings(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=
 
     cluster_id: Text
     """The cluster's id, from `trizone cluster init`. Processes of other clusters are refused."""
+    fork: Annotated[str, Meta(pattern=FORK, max_length=1_000)] = ""
+    """Sets a copy of a cluster apart from its original. `trizone cluster fork` writes it, for all processes."""
+    fork_regions: tuple[Text, ...] = ()
+    """The regions that were copied together. A fork leaves all others."""
+    launch_id: Annotated[str, Meta(pattern=WORD, max_length=100)] = ""
+    """Processes with different values refuse each other; empty fits any. `trizone up` draws one at each start."""
     region: Text = "us-east-1"
     """The AWS region that clients name."""
     join_token: str = ""

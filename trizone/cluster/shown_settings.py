@@ -11,8 +11,8 @@ from collections.abc import Mapping
 from typing import Final
 
 HIDDEN: Final = "(hidden)"
-_NAMES: Final = ("account_id", "cluster_id", "dax_cluster_name", "kms_default_key", "name", "zone")
-_REGIONS: Final = ("region", "regions", "s3_region")
+_NAMES: Final = ("account_id", "cluster_id", "dax_cluster_name", "fork", "kms_default_key", "launch_id", "name", "zone")
+_REGIONS: Final = ("fork_regions", "region", "regions", "s3_region")
 _CHOICES: Final = ("auth", "faults", "leaders", "log_format", "log_level", "throttling")
 _ADDRESSES: Final = (
     *("advertise", "dax_advertise", "listen", "metrics_listen", "own_listen"),
@@ -34,6 +34,11 @@ _URL_CREDENTIALS: Final = re.compile(r"(?<=://)[^/\s]*@")
 def shown_settings(settings: Mapping[str, object]) -> dict[str, object]:
     """Return the settings as JSON's values, with `HIDDEN` in place of each text that is set and may be secret."""
     return {name: _shown(name, value) for name, value in settings.items()}
+
+
+def has_secret(settings: Mapping[str, object]) -> bool:
+    """Return whether any of these settings would be hidden."""
+    return HIDDEN in str(shown_settings(settings))
 
 
 def without_url_credentials(text: str) -> str:

@@ -11,11 +11,13 @@ Invariants:
 - A start does not raise the count, and earlier runs are compared with the count at the start. So a loss stays provable
   until the process has gone on without its attesters, and has then restarted.
 - An attester relies on no message of a run that began behind what it has heard.
+- Once it accepts a run, it *retires* the one that it was hearing. So two copies of a disk never both count.
 """
 
 from __future__ import annotations
 
 import struct
+from collections import deque
 from collections.abc import Callable, Iterable
 from typing import Final, TypeAlias
 
@@ -27,6 +29,7 @@ RUN_BITS: Final = 32
 _COUNTS: Final = struct.Struct("<QQQQQ")
 """The sender's run, its count at the start and its count now; then what it has `Heard` of the receiver."""
 _NOTHING: Final = (0, 0)
+RETIRED_MAX: Final = 1_000
 
 
 class RollCall:
@@ -42,13 +45,17 @@ class RollCall:
         """Whether `admits` requires the peers' answers. The host sets it for a while after a start."""
         self.has_forgotten = False
         """Whether an attester has proved that this process lost data."""
-        self._run = run
+        self.is_replaced = False
+        """Whether that proof came from a peer that had accepted this run before: a copy has taken its place."""
+        self._accepted: dict[int, int] = {}  # by peer: the run that this one has last accepted a message from
+        self._retired: deque[tuple[int, int]] = deque(maxlen=RETIRED_MAX)
+        self.run = run
         self._at_start = flushes
         self._on_loss = on_loss
 
     def flush_counts(self, peer: int = 0) -> bytes:
         """Return the encoded flush counts for a message to this peer."""
-        return _COUNTS.pack(self._run, self._at_start, self.flushes, *self.heard.get(peer, _NOTHING))
+        return _COUNTS.pack(self.run, self._at_start, self.flushes, *self.heard.get(peer, _NOTHING))
 
     def hear(self, peer: int, counts: bytes) -> bool:
         """Process a message's flush counts, and return whether the message may be used. Older releases send none."""
@@ -57,15 +64,30 @@ class RollCall:
             return not self.has_forgotten
         # `own_run` and `own_flushes` are what the peer has heard of this process.
         run, at_start, flushes, own_run, own_flushes = _COUNTS.unpack_from(counts)
-        self._compare(own_run, own_flushes)
+        is_new = run != self._accepted.get(peer)
+        if is_new and self.has_retired(peer, run):
+            return False
+        self._compare(own_run, own_flushes, peer)
         known_run, known = self.heard.get(peer, _NOTHING)
         if self.has_forgotten or (run != known_run and _began_behind(run, at_start, known_run, known)):
             return False
+        if is_new:
+            if peer in self._accepted:
+                self._retired.append((peer, self._accepted[peer]))
+            self._accepted[peer] = run
         if flushes >= known:
             self.heard[peer] = run, flushes
-        if own_run == self._run:
+        if own_run == self.run:
             self.answered.add(peer)
         return True
+
+    def knows(self, peer: int, run: int) -> bool:
+        """Return whether this is the last run that was heard of the peer, perhaps before this process's start."""
+        return peer in self.heard and self.heard[peer][0] == run
+
+    def has_retired(self, peer: int, run: int) -> bool:
+        """Return whether another run of the peer has taken this one's place."""
+        return (peer, run) in self._retired
 
     def check(self, counts: bytes) -> None:
         """Check an attester's flush counts for evidence of a loss here, without recording the attester's own count."""
@@ -77,15 +99,21 @@ class RollCall:
         """Return whether this process may vote and acknowledge in a group with these other voters."""
         return not self.has_forgotten and (not self.is_waiting or self.answered.issuperset(peers))
 
-    def _compare(self, run: int, flushes: int) -> None:
+    def _compare(self, run: int, flushes: int, peer: int = 0) -> None:
         """Report a loss if an attester has heard this `run` and count from this process, and they are ahead of it."""
-        is_lost = flushes > self.flushes if run == self._run else _began_behind(self._run, self._at_start, run, flushes)
+        is_lost = flushes > self.flushes if run == self.run else _began_behind(self.run, self._at_start, run, flushes)
         if is_lost and not self.has_forgotten:
             self.has_forgotten = True
+            self.is_replaced = peer in self.answered and run != self.run
             self._on_loss(
                 f"another process has seen flush {flushes} in start {run >> RUN_BITS}, "
-                f"but start {self._run >> RUN_BITS} began with flush {self._at_start}"
+                f"but start {self.run >> RUN_BITS} began with flush {self._at_start}"
             )
+
+
+def run_of(counts: bytes) -> int:
+    """Return the run of the process that has sent these flush counts, or 0 if there are none."""
+    return int(_COUNTS.unpack_from(counts)[0]) if len(counts) >= _COUNTS.size else 0
 
 
 def _began_behind(run: int, at_start: int, known_run: int, known_flushes: int) -> bool:

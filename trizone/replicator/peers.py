@@ -8,6 +8,7 @@ from typing import Final, TypeVar
 
 from google.protobuf.message import DecodeError, Message
 
+from trizone.cluster.net.envelope import Envelope
 from trizone.cluster.net.transport import Transport, TransportError
 
 CALL_TIMEOUT_S: Final = 20.0
@@ -55,7 +56,9 @@ class PeerRegions:
         message, reason = request.SerializeToString(), "it is not among the settings"
         for address in list(addresses):
             try:
-                answer = await self._transport.call(address, f"Regions/{method}", message, timeout_s)
+                answer = await self._transport.call(
+                    address, f"Regions/{method}", message, timeout_s, Envelope(region=region)
+                )
                 reply = reply_type()
                 reply.ParseFromString(answer)
             except (TransportError, OSError, DecodeError) as error:

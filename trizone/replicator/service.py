@@ -21,6 +21,7 @@ from typing import Any, Final, NamedTuple, TypeVar
 from google.protobuf.message import Message
 
 from trizone.cluster.catalog.topology import Partition, Topology
+from trizone.cluster.identity.checked_transport import CheckedTransport
 from trizone.cluster.net.transport import Handlers, Server, Transport
 from trizone.cluster.requests.call import Call
 from trizone.cluster.requests.executor import Executor
@@ -28,6 +29,7 @@ from trizone.cluster.requests.fan_out import fan_out
 from trizone.cluster.runtime.clock import Clock
 from trizone.cluster.runtime.random_source import RandomSource
 from trizone.cluster.runtime.tasks import Tasks
+from trizone.cluster.security.access import REPLICATOR
 from trizone.cluster.settings import ReplicatorSettings
 from trizone.cluster.timekeeping.keeper import TimeKeeper
 from trizone.cluster.timekeeping.reporting import process_name
@@ -35,6 +37,8 @@ from trizone.cluster.wire import regions_pb2, storage_pb2
 from trizone.dynamo.regions import PRESENT, receiving_regions
 from trizone.dynamo.table import RegionReplica, Table
 from trizone.replicator.apply import RegionApplier
+from trizone.replicator.callers import METHOD as VOUCH_METHOD
+from trizone.replicator.callers import Callers
 from trizone.replicator.catalog import RegionCatalog
 from trizone.replicator.compare import Comparer
 from trizone.replicator.horizon import Horizon
@@ -70,8 +74,15 @@ class Replicator:
         self.clock = clock
         self.region = settings.region
         self.reader = random.below((1 << 63) - 1) + 1  # identifies this process to partition leaders
-        self.peers = PeerRegions(transport, settings.peers)
-        self.catalog = RegionCatalog(transport, settings.cluster_id, settings.auto_admins, settings.seeds)
+        transport = CheckedTransport(transport, REPLICATOR, settings, lambda: self.catalog.topology, clock)
+        transport.describe(name=settings.name, run=self.reader, auto_admins=settings.auto_admins)
+        self.peers = PeerRegions(transport, _linked_peers(settings))
+        self._callers = Callers(transport, self.peers)
+        transport.checks = [self._callers.check]
+        self.catalog: RegionCatalog = RegionCatalog(
+            transport, settings.cluster_id, settings.auto_admins, settings.seeds, contact=transport.leader
+        )
+        self.catalog.refusals = transport.refusals.shown
         # Other regions count as supporting no optional feature until they report their feature level.
         self.catalog.region_levels = dict.fromkeys(self.peers.regions, 0)
         self.requests = Executor(
@@ -247,6 +258,7 @@ class Replicator:
     def _handlers(self) -> Handlers:
         return Handlers(
             unary={
+                VOUCH_METHOD: self._callers.vouch,
                 "Regions/Exchange": partial(_serve, regions_pb2.ExchangeRequest, self.membership.exchange),
                 "Regions/Join": partial(_serve, regions_pb2.JoinRequest, self.membership.join),
                 "Regions/Tombstones": partial(
@@ -317,6 +329,11 @@ class Replicator:
                     states = [link.state for link in self._links_of(table, replica)]
                     found.append(TableLink(table.name, replica.region, replica.state, states))
         return found
+
+
+def _linked_peers(settings: ReplicatorSettings) -> list[str]:
+    """Return the setting `peers`, without the regions that a fork has left."""
+    return [peer for peer in settings.peers if not settings.fork or peer.partition("=")[0] in settings.fork_regions]
 
 
 def _membership_changed_at(table: Table) -> int:

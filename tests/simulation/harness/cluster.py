@@ -39,6 +39,7 @@ from trizone.cluster.settings import AutoAdminSettings, RouterSettings, StorageN
 from trizone.cluster.timekeeping.agreed_clock import AgreedClock
 from trizone.dynamo.errors import ApiError
 from trizone.router.service import Router
+from trizone.storagenode.core.identity import IdentityError
 from trizone.storagenode.core.log_errors import LogError, LogFull
 from trizone.storagenode.node import Seams, StorageNode
 from trizone.storagenode.replicas.hosted import HostedReplica
@@ -131,6 +132,10 @@ class Member(ABC):
     def _died(self, *, power_lost: bool) -> None:  # noqa: B027 (likewise)
         """After it was."""
 
+    def configure(self, **settings: Any) -> None:
+        """Change the settings of later lives."""
+        self._settings = replace(self._settings, **settings)
+
     def seeded(self) -> SeededRandom:
         """A source of chance for one life."""
         return SeededRandom(self._random.getrandbits(62))
@@ -156,6 +161,9 @@ class NodeMember(Member):
         """Whether a failing disk is why this life may end with an error."""
         self.log_is_damaged = self.needs_new_disk = False
         """Whether bits of its log have flipped; and whether it could not start any more because of that."""
+        self.may_be_refused = False
+        self.refusal = ""
+        """Whether another machine has a copy of its disk; and why a life has ended because of that."""
         self.stores_are_damaged = False
         self.open_files = ExitStack()
         """What the kernel would close at the end of this life."""
@@ -209,6 +217,9 @@ class NodeMember(Member):
         """Whether a failing disk, and nothing else, is why this life ends."""
         if isinstance(error, BaseExceptionGroup):
             return all(self.ends_by(each) for each in error.exceptions)
+        if self.may_be_refused and isinstance(error, IdentityError):
+            self.refusal = str(error)
+            return True
         if self.log_is_damaged and isinstance(error, LogError):
             self.needs_new_disk = True
             return True
@@ -488,6 +499,8 @@ class SimulatedCluster:
             NodeMember(self, name, zone, None if folder is None else folder / name, self.shape.settings)
             for name, zone in nodes
         ]
+        self.clones: list[NodeMember] = []
+        """Machines with a copy of a node's disk. They are no members, so nothing restarts them."""
         self.routers = [
             RouterMember(self, f"{place.prefix}router-{number}", silence) for number in range(1, routers + 1)
         ]
@@ -510,7 +523,8 @@ class SimulatedCluster:
 
     def failed(self, name: str, error: BaseException) -> None:
         """Something broke that nobody foresaw. An ApiError is an answer, which whoever waits for the task gives."""
-        if isinstance(error, ApiError) or any(node.ends_by(error) for node in self.nodes if node.name == name):
+        nodes = (*self.nodes, *self.clones)
+        if isinstance(error, ApiError) or any(node.ends_by(error) for node in nodes if node.name == name):
             return
         self.failures.append(f"{name}: {error!r}")
         self.trace.note(f"{name} FAILED {error!r}")
@@ -538,5 +552,5 @@ class SimulatedCluster:
     async def close(self) -> None:
         """Kill everything."""
         self.closed = True
-        for member in self.members:
+        for member in (*self.members, *self.clones):
             await member.crash()

@@ -15,13 +15,18 @@ from collections.abc import Awaitable, Callable
 from contextvars import Context
 from dataclasses import dataclass, field
 from random import Random
+from typing import Any
 
+from tests.simulation.harness.names import Names, Resolver
 from tests.simulation.harness.trace import Trace
 from tests.support.simulated.process import Process, current_process
-from trizone.cluster.net.transport import Handlers, Server, Stream, TransportError
+from trizone.cluster.net.envelope import ANY_PEER, Envelope
+from trizone.cluster.net.transport import Handlers, RefusedError, Server, Stream, TransportError
 
 CONNECT_SECONDS = 1.0
 """How long it takes to find out that a machine cannot be reached."""
+OPEN_SECONDS = 2.0
+"""How long a process may take to accept a stream, as in the real transport."""
 KEEPALIVE_SECONDS = 6.0
 """How long an end that only listens takes to notice a lost connection: gRPC's pause before a probe, and its timeout."""
 OVERTAKEN_SECONDS = 0.1
@@ -55,6 +60,7 @@ class SimulatedNetwork:
         self.random = random
         self.trace = trace
         self.weather = Weather()
+        self.names = Names()
         self.messages = 0
         self.lost = 0
         self.context = Context()
@@ -303,7 +309,7 @@ class SimulatedServer:
         """Where it listens."""
         return self._address
 
-    def start(self, work: Callable[[], Awaitable[None]]) -> None:
+    def start(self, work: Callable[[], Awaitable[None]]) -> asyncio.Task[None]:
         """Run `work` as the listening process."""
 
         async def run() -> None:
@@ -314,6 +320,7 @@ class SimulatedServer:
         task = process.start(run()) if process is not None else asyncio.get_running_loop().create_task(run())
         self._tasks[task] = None
         task.add_done_callback(lambda done: self._tasks.pop(done, None), context=self._network.context)
+        return task
 
     def accept(self, caller: str, method: str) -> SimulatedStream:
         """A new stream; the caller's end of it."""
@@ -334,18 +341,30 @@ class SimulatedServer:
 
     def answer(self, method: str, message: bytes) -> asyncio.Future[bytes]:
         """The answer to one call; TransportError if the process ends first."""
-        answered: asyncio.Future[bytes] = asyncio.get_running_loop().create_future()
+        return self._result(lambda: self.handlers.unary[method](message))
+
+    async def admit(self, method: str, envelope: Envelope) -> None:
+        """Have the process check a caller. Raises TransportError."""
+        await self._result(lambda: self.handlers.admit(method, envelope))
+
+    def _result(self, work: Callable[[], Awaitable[Any]]) -> asyncio.Future[Any]:
+        answered: asyncio.Future[Any] = asyncio.get_running_loop().create_future()
 
         async def serve() -> None:
             try:
-                answer = await self.handlers.unary[method](message)
+                answer = await work()
                 if not answered.done():
                     answered.set_result(answer)
-            finally:
-                if not answered.done():
-                    answered.set_exception(TransportError(f"{self._address} went away"))
+            except RefusedError as error:
+                fail(error)
 
-        self.start(serve)
+        def fail(error: TransportError) -> None:
+            if not answered.done():
+                answered.set_exception(error)
+                answered.exception()  # its caller may be dying too
+
+        gone = TransportError(f"{self._address} went away")
+        self.start(serve).add_done_callback(lambda _: fail(gone), context=self._network.context)
         return answered
 
     def die(self, *, power_lost: bool) -> list[SimulatedStream]:
@@ -373,6 +392,7 @@ class SimulatedTransport:
         self._machine = machine
         self._ends: list[SimulatedStream] = []
         self._servers: list[SimulatedServer] = []
+        self._resolver = Resolver(network.names)
         self._dark: list[SimulatedStream] = []
         self._dead = False
 
@@ -382,31 +402,52 @@ class SimulatedTransport:
         self._servers.append(server)
         return server
 
-    async def call(self, address: str, method: str, message: bytes, timeout: float) -> bytes:  # noqa: ASYNC109
+    async def call(self, address: str, method: str, message: bytes, timeout: float, to: Envelope = ANY_PEER) -> bytes:  # noqa: ASYNC109
         """One request and its answer."""
         try:
             async with asyncio.timeout(timeout):
-                target = address.rpartition(":")[0]
-                await self._cross(self._machine, target, method, message)
-                server = self._network.server_at(address)
-                if server is None or method not in server.handlers.unary:
+                server = await self._reach(address, method, message, to)
+                if method not in server.handlers.unary:
                     raise TransportError(f"nobody serves {method} at {address}")
                 answer = await server.answer(method, message)
-                await self._cross(target, self._machine, method, answer)
+                await self._cross(server.machine, self._machine, method, answer)
                 return answer
         except TimeoutError as error:
             raise TransportError(f"{method} at {address} took longer than {timeout} s") from error
 
-    async def open_stream(self, address: str, method: str) -> Stream:
+    async def open_stream(self, address: str, method: str, to: Envelope = ANY_PEER) -> Stream:
         """Open a stream."""
-        await self._cross(self._machine, address.rpartition(":")[0], method, b"")
-        server = self._network.server_at(address)
-        if server is None or method not in server.handlers.streams:
+        try:
+            async with asyncio.timeout(OPEN_SECONDS):
+                server = await self._reach(address, method, b"", to)
+        except TimeoutError:
+            raise TransportError(f"{address} did not accept a stream in time") from None
+        if method not in server.handlers.streams:
             raise TransportError(f"nobody serves {method} at {address}")
         end = server.accept(self._machine, method)
         self._ends = [end for end in self._ends if not end._broken]
         self._ends.append(end)
         return end
+
+    def redial(self, address: str, _method: str) -> None:
+        """Look the name up again."""
+        self._resolver.redial(address)
+
+    async def _reach(self, address: str, method: str, message: bytes, envelope: Envelope) -> SimulatedServer:
+        """Carry a request to whichever server the address leads to, and return that once it has admitted it."""
+        try:
+            reached = self._resolver.resolve(address)
+            await self._cross(self._machine, reached.rpartition(":")[0], method, message)
+            server = self._network.server_at(reached)
+            if server is None:
+                raise TransportError(f"nobody serves {method} at {address}")
+            await server.admit(method, envelope)
+            if self._dead or self._network.server_at(reached) is not server:
+                raise TransportError(f"the connection to {address} broke")
+        except (TransportError, asyncio.CancelledError):
+            self.redial(address, method)
+            raise
+        return server
 
     async def _cross(self, source: str, target: str, method: str, message: bytes) -> None:
         """The time that one message takes; a cut is found out after a while."""

@@ -20,6 +20,7 @@ from tests.simulation.harness.shape import Shape
 from tests.simulation.harness.trace import Trace
 from tests.support.simulated.machine import SimulatedClock
 from tests.support.simulated.process import Process
+from trizone.cluster.net.envelope import ANY_PEER, Envelope
 from trizone.cluster.net.transport import TransportError
 from trizone.cluster.settings import ReplicatorSettings
 from trizone.cluster.timekeeping.agreed_clock import AgreedClock
@@ -94,7 +95,7 @@ class _ReplicatorTransport(SimulatedTransport):
 
     _network: RegionsNetwork
 
-    async def call(self, address: str, method: str, message: bytes, timeout: float) -> bytes:  # noqa: ASYNC109
+    async def call(self, address: str, method: str, message: bytes, timeout: float, to: Envelope = ANY_PEER) -> bytes:  # noqa: ASYNC109
         """One request and its answer."""
         network = self._network
         if method.startswith("Regions/") and (self._machine, address.rpartition(":")[0]) in network.refused:
@@ -103,7 +104,7 @@ class _ReplicatorTransport(SimulatedTransport):
         if method in REPEATED and network.random.random() < network.repeat_share_of_calls:
             late = asyncio.get_running_loop().time() + network.random.uniform(0.0, LATE_SECONDS)
             network.later(late, self._call_again, address, method, message)
-        return await super().call(address, method, message, timeout)
+        return await super().call(address, method, message, timeout, to)
 
     def _call_again(self, address: str, method: str, message: bytes) -> None:
         server = self._network.server_at(address)

@@ -169,7 +169,8 @@ class StandIn(Member):
             return SimpleNamespace(send=stream.send, close=stream.close, receive=receive)
 
         addresses = self._cluster.auto_admin_addresses
-        self._session = AdminSession(self.clock, self, SimpleNamespace(open_stream=open_stream), addresses, 1.0)
+        wire = SimpleNamespace(open_stream=open_stream, redial=transport.redial)
+        self._session = AdminSession(self.clock, self, wire, addresses, 1.0)
         time_keeper = keeper.TimeKeeper(self.clock, transport, lambda: self._groups.topology, self.name, self.place.id)
         handlers = Handlers({keeper.METHOD: time_keeper.serve}, {METHOD: self._follow})
         process.start(transport.serve(self.place.address, handlers))

@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import asyncio
 from collections import Counter
-from copy import deepcopy
 from itertools import count
 from random import Random
 from unittest.mock import patch
@@ -20,6 +19,7 @@ from tests.simulation.checkers.restores import recovery_request, table_request
 from tests.simulation.faults.splits import order_split
 from tests.simulation.harness.client import SimulatedClient
 from tests.simulation.harness.cluster import SimulatedCluster
+from tests.simulation.harness.copies import disks_of, put_disks
 from tests.simulation.harness.keys import cipher_of
 from tests.simulation.harness.noticed import noticed_errors
 from tests.simulation.harness.shape import Shape
@@ -38,7 +38,6 @@ from trizone.cluster.key_range import ALL_KEYS
 from trizone.cluster.objects.store import ObjectStoreError
 from trizone.operator_tools.backup.sources import TablePast, backups_of
 from trizone.operator_tools.backup.verify import ArchiveCheck
-from trizone.storagenode.storage.encrypted_rows import ReplicaKeys
 
 TABLE = "ledger"
 KEYS = 12
@@ -63,27 +62,6 @@ async def archived_items(store, source):
 
 def versions(items):
     return {item["id"]["S"]: item["version"]["N"] for item in items}
-
-
-def _copied(disks):
-    """A store's keys are in the memory of its process, not on its disk."""
-    with patch.object(ReplicaKeys, "__deepcopy__", lambda *_: ReplicaKeys(), create=True):
-        return deepcopy(disks)
-
-
-def disks_of(cluster):
-    """What a copy of the data directory holds. Of a running cluster, it is a snapshot of the file system."""
-    nodes = [(node.disk, node.memory_stores) for node in cluster.nodes]
-    return _copied((nodes, [admin._state for admin in cluster.auto_admins]))
-
-
-def put_disks(cluster, disks):
-    nodes, states = _copied(disks)
-    for node, (disk, stores) in zip(cluster.nodes, nodes, strict=True):
-        node.disk, node.memory_stores = disk, stores
-        disk.kill()
-    for admin, state in zip(cluster.auto_admins, states, strict=True):
-        admin._state = state
 
 
 class ClusterCopy:

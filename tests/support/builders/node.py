@@ -54,7 +54,7 @@ class SilentTransport(MemoryTransport):
     def __init__(self) -> None:
         super().__init__(MemoryNetwork())
 
-    async def open_stream(self, address: str, method: str) -> Stream:  # noqa: ARG002
+    async def open_stream(self, *_: object) -> Stream:
         """Wait forever."""
         return await asyncio.Future[Stream]()
 

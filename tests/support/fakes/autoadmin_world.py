@@ -114,6 +114,8 @@ class FakeNode:
                 supported_level=self.supported_level,
                 catalog_epoch=topology.epoch,
                 catalog_version=topology.version,
+                history=topology.history.id,
+                branch=topology.history.branch,
                 replicas=leads if self.leads else [],
                 dropped_replicas=self._dropped if self.drops else [],
             ).SerializeToString()

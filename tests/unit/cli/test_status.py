@@ -75,9 +75,9 @@ def test_a_partition_is_ok_degraded_or_rebuilding() -> None:
     record = next(partition for partition in catalog.partitions if partition.partition == 1)
     assert partitions(catalog, reports)[0].state == "ok"
     assert partitions(catalog, reports[:2])[0].state == "degraded"
-    record.replicas[2].zone = "a"
+    catalog.nodes[2].zone = "a"  # the replica's own record still says "c"
     assert partitions(catalog, reports)[0].state == "degraded"
-    record.replicas[2].zone, record.replicas[2].log_only = "c", True
+    catalog.nodes[2].zone, record.replicas[2].log_only = "c", True
     shown = partitions(catalog, reports)[0]
     assert (shown.state, shown.replicas[2].role) == ("degraded", "log")
     record.change = common_pb2.PartitionRecord.REPLACE

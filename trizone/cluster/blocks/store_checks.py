@@ -11,6 +11,7 @@ from collections.abc import Callable
 from typing import Final
 
 from trizone.cluster.catalog.topology import Topology
+from trizone.cluster.net.envelope import Envelope
 from trizone.cluster.net.transport import Transport, TransportError
 from trizone.cluster.wire import node_pb2
 
@@ -39,7 +40,9 @@ async def verify_stores(transport: Transport, topology: Callable[[], Topology], 
             has_ended = False
             while not has_ended and (place := topology().node(node)) is not None:
                 try:
-                    reply = await transport.call(place.address, VERIFY_METHOD, request, CALL_TIMEOUT_S)
+                    reply = await transport.call(
+                        place.address, VERIFY_METHOD, request, CALL_TIMEOUT_S, Envelope(place.id)
+                    )
                 except TransportError:
                     return
                 has_ended = node_pb2.VerifyReply.FromString(reply).has_ended

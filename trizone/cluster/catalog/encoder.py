@@ -48,3 +48,8 @@ def _encode(record: CatalogTable | Partition) -> bytes:
     if isinstance(record, Partition):
         return common_pb2.CatalogUpdate(partitions=[convert.partition_to_wire(record)]).SerializeToString()
     return common_pb2.CatalogUpdate(tables=[convert.table_to_wire(record.table, record.version)]).SerializeToString()
+
+
+def with_leader_run(update: bytes, run: int) -> bytes:
+    """Set `leader_run` in a serialized CatalogUpdate. Protobuf merges messages that follow each other."""
+    return update + common_pb2.CatalogUpdate(leader_run=run).SerializeToString()

@@ -17,6 +17,7 @@ from dataclasses import dataclass, field, replace
 from functools import cached_property
 from typing import Literal, TypeAlias
 
+from trizone.cluster.catalog.history import HISTORIES, OWN_HISTORY, UNRECORDED, CatalogHistory, Ends, merged
 from trizone.cluster.catalog.partition_record import (
     DropOrder,
     MembershipChange,
@@ -167,6 +168,22 @@ class Topology:
         """(epoch, version), by which views are compared."""
         return self.epoch, self.version
 
+    @cached_property
+    def history(self) -> CatalogHistory:
+        """Where this catalog comes from. The id is empty while the catalog is *blank*: it has never had a table."""
+        is_blank = not self.version or (self.required_level >= Feature.IDENTITIES and not self.tables)
+        return HISTORIES.get(self.records, OWN_HISTORY) or CatalogHistory("" if is_blank else UNRECORDED)
+
+    @cached_property
+    def branch_ends(self) -> Ends:
+        """The last version of each branch that leads to this catalog."""
+        return self.history.ends(self.at)
+
+    @cached_property
+    def covered_ends(self) -> Ends:
+        """The same, and that of each branch which it has deliberately replaced."""
+        return merged(self.branch_ends, self.history.given_up)
+
     def enabled(self, feature: Feature) -> bool:
         """Whether every process of the cluster and its linked regions can read `feature`, so it may be written."""
         return self.feature_level >= feature
@@ -267,16 +284,24 @@ class Topology:
         """
         if self.cluster_id and update.cluster_id != self.cluster_id:
             raise UpdateRefused(f"the update is of cluster {update.cluster_id}, not of {self.cluster_id}")
-        if (update.epoch, update.version) <= self.at:
+        is_newer = (update.epoch, update.version) > self.at
+        if update.from_version == 0 and (is_newer or not self.history.id):
+            return self._or(_replaced(update))
+        if not is_newer:
             return self
-        if update.from_version == 0:
-            return _replaced(update)
         if update.epoch != self.epoch or update.from_version > self.version:
             raise UpdateRefused(
                 f"the update starts from {update.epoch}.{update.from_version}, "
                 f"this view is at {self.epoch}.{self.version}"
             )
         return _advanced(self, update)
+
+    def _or(self, whole: Topology) -> Topology:
+        """Choose between two whole catalogs. A blank one yields to any other, and versions decide within a history."""
+        own, other = self.history.id, whole.history.id
+        if own == other:
+            return whole if whole.at > self.at else self
+        return self if own else whole
 
     def difference(self, epoch: int, from_version: int) -> CatalogUpdate:
         """The delta since (`epoch`, `from_version`), or the full catalog if the delta is unknown."""

@@ -14,6 +14,7 @@ from google.protobuf.message import DecodeError, Message
 
 from trizone.cluster.catalog.conflict import Conflict
 from trizone.cluster.features import check_level
+from trizone.cluster.identity.leader_contact import LeaderContact
 from trizone.cluster.net.transport import Stream, Transport, TransportError
 from trizone.cluster.wire import admin_pb2, admission_pb2, common_pb2
 from trizone.dynamo.errors import ApiError
@@ -56,9 +57,10 @@ class InDoubtError(Exception):
 
 
 class AdminClient:
-    """Finds the leader among the members at `addresses` and remembers it."""
+    """Finds the leader among the members at `addresses` and remembers it. `contact` learns of its updates."""
 
-    def __init__(self, transport: Transport, addresses: Iterable[str]) -> None:
+    def __init__(self, transport: Transport, addresses: Iterable[str], contact: LeaderContact | None = None) -> None:
+        self.contact = contact or LeaderContact()
         self._transport = transport
         self._addresses = list(addresses)
         self._leader = ""  # the address of the presumed leader; empty if unknown
@@ -120,9 +122,10 @@ class AdminClient:
                     continue
                 if update.not_leader:
                     check_level(update.required_level)  # a leader also refuses a process that is too old this way
-                    self._demote(address, update.leader)
+                    self._redirected(address, method, update.leader)
                     return
                 was_served, self._leader = True, address
+                self.contact.heard(update.leader_run, on_stream=True)
                 yield update
 
         for address in self._members_to_try():
@@ -132,6 +135,8 @@ class AdminClient:
                     await session(stream, updates(address, stream))
                 finally:
                     stream.close()
+                    if was_served:
+                        self.contact.lost()
             except TransportError as error:
                 _log.debug("%s to auto-admin %s broke: %s", method, address, error)
             self._demote(address)
@@ -169,7 +174,7 @@ class AdminClient:
             self._demote(address)  # a member that hangs must not use up the next call's time too
             raise
         if reply.not_leader:
-            self._demote(address, reply.leader)
+            self._redirected(address, method, reply.leader)
         else:
             self._leader = address
         return reply
@@ -183,6 +188,11 @@ class AdminClient:
         while address := next((each for each in (self._leader, *self._addresses) if each not in tried), ""):
             tried.add(address)
             yield address
+
+    def _redirected(self, address: str, method: str, leader: str) -> None:
+        """Follow the hint of a member that does not lead. The leader's own name may have led to that member."""
+        self._transport.redial(address, method)
+        self._demote(address, leader)
 
     def _demote(self, address: str, leader: str = "") -> None:
         """Ask `address` last from now on, and `leader` first if there is one."""

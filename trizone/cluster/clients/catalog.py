@@ -12,7 +12,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from contextlib import suppress
 
 from google.protobuf.message import DecodeError
@@ -24,6 +24,7 @@ from trizone.cluster.clients.admin import AdminClient, NoLeaderError, Updates
 from trizone.cluster.clients.archive import ArchiveClient
 from trizone.cluster.clients.changes import CatalogChanges
 from trizone.cluster.features import SUPPORTED_LEVEL, TooOldError, check_level
+from trizone.cluster.identity.leader_contact import LeaderContact
 from trizone.cluster.net.transport import Stream, Transport, TransportError
 from trizone.cluster.runtime.tasks import Tasks
 from trizone.cluster.wire import admin_pb2, common_pb2, node_pb2
@@ -55,16 +56,19 @@ class CatalogClient:
         auto_admins: Iterable[str],
         seeds: Iterable[str] = (),
         record: common_pb2.RouterRecord | None = None,
+        contact: LeaderContact | None = None,
     ) -> None:
         self._transport = transport
         self._cluster_id = cluster_id
-        self._admin = AdminClient(transport, auto_admins)
+        self._admin = AdminClient(transport, auto_admins, contact)
         self.changes = CatalogChanges(self._admin, cluster_id, self._catch_up)
         self.archive = ArchiveClient(self._admin, cluster_id)
         self._seeds = list(seeds)
         self._record = record
         self.region_levels: dict[str, int] = {}
         """The required level of each linked region, which a replicator reports to auto-admin; 0: unknown."""
+        self.refusals: Callable[[], list[str]] = list
+        """Returns the refused calls that a replicator reports to auto-admin, for the status."""
         self._refusal: TooOldError | None = None
         self._topology = Topology(cluster_id)
         self._polls = 0
@@ -180,17 +184,18 @@ class CatalogClient:
         return admin_pb2.WatchRequest(
             cluster_id=self._cluster_id,
             epoch=self._topology.epoch,
-            version=version,
+            version=version if self._topology.history.id else 0,  # changes may not fit a blank catalog
             router=self._record,
             supported_level=SUPPORTED_LEVEL,
             region_levels=self.region_levels,
+            refusals=self.refusals(),
         )
 
     def _take(self, update: common_pb2.CatalogUpdate) -> bool:
         """Apply an update. Returns False if it does not fit this copy, so that the whole catalog is needed."""
         try:
             if update.cluster_id == self._cluster_id:
-                if (update.epoch, update.version) <= self._topology.at:
+                if (update.epoch, update.version) <= self._topology.at and self._topology.history.id:
                     return True
                 check_level(update.required_level)
             topology = self._topology.with_update(update_from_wire(update))
@@ -251,7 +256,9 @@ class CatalogClient:
         async def ask(address: str) -> None:
             try:
                 answer = await self._transport.call(address, "Node/Catalog", request, seconds)
-                self._take(common_pb2.CatalogUpdate.FromString(answer))
+                update = common_pb2.CatalogUpdate.FromString(answer)
+                self._admin.contact.heard_of(update.leader_run)
+                self._take(update)
             except (TransportError, OSError, DecodeError) as error:
                 _log.debug("node %s did not give its catalog: %s", address, error)
 
@@ -267,5 +274,6 @@ class CatalogClient:
                 )
         except (NoLeaderError, TimeoutError):
             return False
+        self._admin.contact.heard(update.leader_run)
         self._take(update)
         return True

@@ -245,7 +245,7 @@ class NodeStatus:
 class ManageNodes(AdminCommand[tuple[list[NodeStatus], str]], frozen=True):
     """Returns all storage nodes, or `node` after a change, with what the operator should know."""
 
-    change: Literal["none", "drain", "undrain", "remove"] = "none"
+    change: Literal["none", "drain", "undrain", "remove", "adopt"] = "none"
     node: str = ""
 
     async def run(self, admin: AdminConnection) -> tuple[list[NodeStatus], str]:

@@ -148,6 +148,9 @@ def _member_only(reply: admin_pb2.StatusReply) -> bytes:
         key_problem=reply.key_problem,
         node_failures=reply.node_failures,
         events=reply.events,
+        region=reply.region,
+        refusals=reply.refusals,
+        catalog_problems=reply.catalog_problems,
     ).SerializeToString()
 
 

@@ -17,6 +17,7 @@ from weakref import WeakSet
 from trizone.cluster.faults.messages import FaultState, NodeLocation
 from trizone.cluster.faults.model import FaultError
 from trizone.cluster.faults.region_links import RegionLinks, is_between_regions
+from trizone.cluster.net.envelope import ANY_PEER, Envelope
 from trizone.cluster.net.transport import CutOffError, Handlers, Server, Stream, Transport
 from trizone.cluster.timekeeping.reporting import is_called
 
@@ -130,30 +131,34 @@ class GatedTransport:
         """Serve `handlers` at `address`. On this end, only the faults between regions are enforced."""
         return await self._transport.serve(address, self._regions.guarded(handlers))
 
-    async def call(self, address: str, method: str, message: bytes, timeout: float) -> bytes:  # noqa: ASYNC109
+    async def call(self, address: str, method: str, message: bytes, timeout: float, to: Envelope = ANY_PEER) -> bytes:  # noqa: ASYNC109
         """Make a call, holding the request and the reply while they are blocked.
 
         Raises CutOffError if either is held for `timeout`. The two waits and the call itself each get the whole
         `timeout`.
         """
         if is_between_regions(method):
-            return await self._regions.call(address, method, message, timeout)
+            return await self._regions.call(address, method, message, timeout, to)
         link = self._link(address)
         await _wait_until_unblocked(link, lambda: link.outgoing_blocked, timeout)
-        answer = await self._transport.call(address, method, message, timeout)
+        answer = await self._transport.call(address, method, message, timeout, to)
         await _wait_until_unblocked(link, lambda: link.incoming_blocked, timeout)
         return answer
 
-    async def open_stream(self, address: str, method: str) -> Stream:
+    async def open_stream(self, address: str, method: str, to: Envelope = ANY_PEER) -> Stream:
         """Open a stream once both directions are free, as a handshake needs.
 
         Raises CutOffError if they stay blocked.
         """
         if is_between_regions(method):
-            return await self._regions.open_stream(address, method)
+            return await self._regions.open_stream(address, method, to)
         link = self._link(address)
         await _wait_until_unblocked(link, lambda: link.outgoing_blocked or link.incoming_blocked, CONNECT_TIMEOUT_S)
-        return _GatedStream(await self._transport.open_stream(address, method), link)
+        return _GatedStream(await self._transport.open_stream(address, method, to), link)
+
+    def redial(self, address: str, method: str) -> None:
+        """Have the name resolved again."""
+        self._transport.redial(address, method)
 
     async def close(self) -> None:
         """End the background work of the faults, and close the wrapped transport."""

@@ -16,6 +16,7 @@ from typing import Final
 
 from trizone.cluster.faults.messages import FaultState
 from trizone.cluster.faults.model import REGION_KINDS
+from trizone.cluster.net.envelope import ANY_PEER, Envelope
 from trizone.cluster.net.transport import (
     CutOffError,
     Handlers,
@@ -73,9 +74,11 @@ class RegionLinks:
         }
         if not unary and not streams:
             return handlers
-        return Handlers({**handlers.unary, **unary, LATENCY: self._tell_latency}, {**handlers.streams, **streams})
+        return Handlers(
+            {**handlers.unary, **unary, LATENCY: self._tell_latency}, {**handlers.streams, **streams}, handlers.admit
+        )
 
-    async def call(self, address: str, method: str, message: bytes, timeout: float) -> bytes:  # noqa: ASYNC109
+    async def call(self, address: str, method: str, message: bytes, timeout: float, to: Envelope = ANY_PEER) -> bytes:  # noqa: ASYNC109
         """Make a call, with half of this end's latency before it and half after. Raises TransportError."""
         self._watch(address)
         added_s = self._added_here_s(address)
@@ -83,15 +86,16 @@ class RegionLinks:
             await self._travel(timeout)
             raise CutOffError(f"a fault has made {address} too slow")
         await self._travel(added_s / 2)
-        answer = await self._transport.call(address, method, message, timeout - added_s)
+        answer = await self._transport.call(address, method, message, timeout - added_s, to)
         await self._travel(added_s / 2)
         return answer
 
-    async def open_stream(self, address: str, method: str) -> Stream:
+    async def open_stream(self, address: str, method: str, to: Envelope = ANY_PEER) -> Stream:
         """Open a stream whose messages get this end's latency. Raises TransportError."""
         self._watch(address)
         self._check_connected()
-        return self._distant(await self._transport.open_stream(address, method), partial(self._added_here_s, address))
+        stream = await self._transport.open_stream(address, method, to)
+        return self._distant(stream, partial(self._added_here_s, address))
 
     async def close(self) -> None:
         """End the background work."""

@@ -5,13 +5,14 @@ process fail immediately, and keepalive detects an unresponsive machine.
 
 A stream within one machine uses a cheaper Unix socket (local_streams.py). The caller first asks over gRPC for a
 *ticket*, a one-time secret that it presents on that socket. The `Gate` authorizes every incoming call, by the cluster's
-shared token and by the role in the caller's certificate.
+shared token and by the role in the caller's certificate. The service then checks the call's envelope.
 """
 
 from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable
+from dataclasses import replace
 from functools import partial
 from typing import Any, TypeAlias
 from weakref import WeakSet
@@ -27,13 +28,17 @@ from trizone.cluster.net.grpc_security import (
 
 # Imported first: it must configure gRPC's core before that is loaded.
 import grpc
+import msgspec
 from grpc import aio
 
+from trizone.cluster.net.envelope import ANY_PEER, Envelope
+from trizone.cluster.net.grpc_channels import Channels, ChannelTarget
 from trizone.cluster.net.handler_tasks import HandlerTasks, guarded
 from trizone.cluster.net.listener import bind_failure
 from trizone.cluster.net.local_streams import LocalServer, LocalStream, connect
 from trizone.cluster.net.transport import (
     Handlers,
+    RefusedError,
     Server,
     Stream,
     StreamHandler,
@@ -51,6 +56,11 @@ ACCEPTED = ("trizone-stream", "accepted")
 """The server's initial metadata on an accepted stream. It distinguishes an open stream from a rejected call."""
 LOCAL = ".Local"
 """Suffix of a stream's method name: requests a ticket to open that stream over a Unix socket."""
+CHECKED = ".Checked"
+"""Suffix of a method's name that releases without envelopes do not know, so that they serve nothing."""
+ENVELOPE_KEY = "trizone-envelope-bin"
+REFUSED = grpc.StatusCode.FAILED_PRECONDITION
+"""The status of a `RefusedError`. Its details are the cause, a space and the text."""
 URGENT = ("Peer/Control",)
 """Methods with a TCP connection of their own, so that their messages never queue behind data."""
 LOOPBACK = ("127.", "localhost:")
@@ -218,8 +228,27 @@ class _Service(grpc.GenericRpcHandler):  # type: ignore[type-arg]
     def service(self, details: grpc.HandlerCallDetails) -> grpc.RpcMethodHandler[bytes, bytes] | None:
         if not self._gate.knows_token(details):
             return self._refusing
-        found: grpc.RpcMethodHandler[bytes, bytes] | None = self._methods.get(details.method)
-        return found
+        path = details.method.removesuffix(CHECKED)
+        found: grpc.RpcMethodHandler[bytes, bytes] | None = self._methods.get(path)
+        return found or grpc.stream_stream_rpc_method_handler(partial(self._lack, path[1:].removesuffix(LOCAL)))
+
+    async def _lack(self, method: str, _: object, context: aio.ServicerContext[bytes, bytes]) -> None:
+        """Reject an unknown method. If it is another service's, the refusal says whom the caller has reached."""
+        if self._gate.lets_in(method, context):
+            await self._admit(method, context)
+        await context.abort(grpc.StatusCode.UNIMPLEMENTED, "Method not found!")
+
+    async def _admit(self, method: str, context: aio.ServicerContext[bytes, bytes]) -> None:
+        """Abort the call unless its certificate and its envelope are accepted."""
+        if not self._gate.lets_in(method, context):
+            await self._gate.refuse(method, context, known=True)
+        encoded = next((value for key, value in context.invocation_metadata() or () if key == ENVELOPE_KEY), None)
+        try:
+            await self._handlers.admit(method, None if encoded is None else msgspec.json.decode(encoded, type=Envelope))
+        except msgspec.DecodeError:
+            await context.abort(grpc.StatusCode.INVALID_ARGUMENT, "its envelope cannot be read")
+        except RefusedError as error:
+            await context.abort(REFUSED, f"{error.cause} {error}")
 
     async def _offer(self, method: str, called: bytes) -> bytes:
         """A ticket for a local stream. A caller that dialled another address gets none, so that the stream does not
@@ -238,8 +267,7 @@ class _Service(grpc.GenericRpcHandler):  # type: ignore[type-arg]
 
     def _unary(self, method: str, handler: UnaryHandler) -> Any:
         async def serve(message: bytes, context: aio.ServicerContext[bytes, bytes]) -> bytes:
-            if not self._gate.lets_in(method, context):
-                await self._gate.refuse(method, context, known=True)
+            await self._admit(method, context)
             if method.startswith("Admin/"):
                 calling_operator.set(operator_of(context))  # for auto-admin's audit log
             task = self.running.start(guarded(method, handler, message))
@@ -252,8 +280,7 @@ class _Service(grpc.GenericRpcHandler):  # type: ignore[type-arg]
 
     def _stream(self, method: str, handler: StreamHandler) -> Any:
         async def serve(_: object, context: aio.ServicerContext[bytes, bytes]) -> None:
-            if not self._gate.lets_in(method, context):
-                await self._gate.refuse(method, context, known=True)
+            await self._admit(method, context)
             await context.send_initial_metadata((ACCEPTED,))
             stream = _ServerStream(context)
             self.streams.add(stream)
@@ -287,28 +314,6 @@ class _GrpcServer:
         await self._service.running.finish()
 
 
-class _Connection:
-    """A channel and its streams. Closing a grpc channel does not end streams that no task awaits."""
-
-    def __init__(self, channel: aio.Channel) -> None:
-        self.channel = channel
-        self._streams: set[_Call] = set()
-
-    def open_stream(self, method: str, metadata: tuple[tuple[str, str], ...] | None) -> _Call:
-        call: _Call = self.channel.stream_stream(f"/{method}", None, None)(None, metadata=metadata)
-        self._streams.add(call)
-        call.add_done_callback(self._streams.discard)
-        return call
-
-    async def close(self, grace: float) -> None:
-        """End all calls that still run after `grace` seconds."""
-        if self._streams and grace:
-            await asyncio.sleep(grace)
-        for call in list(self._streams):
-            call.cancel()
-        await self.channel.close(grace or None)
-
-
 class GrpcTransport:
     """Serves and calls over TCP.
 
@@ -322,10 +327,9 @@ class GrpcTransport:
         self._local_streams = local_streams and self._security.credentials is None and has_abstract_sockets()
         self._opened: WeakSet[LocalStream] = WeakSet()
         self._caller = CallerCredentials(self._security)
-        self._connections: dict[tuple[str, str, bool], _Connection] = {}
+        self._channels = Channels(self._dial)
         self._serving: set[_GrpcServer] = set()
         self._reloading: asyncio.Task[None] | None = None
-        self._retiring = HandlerTasks()
         self._further: dict[str, UnaryHandler] = {}
 
     def also_serve(self, method: str, handler: UnaryHandler) -> None:
@@ -334,7 +338,7 @@ class GrpcTransport:
 
     async def serve(self, address: str, handlers: Handlers) -> Server:
         """Listen on "host:port"; port 0 picks a free one. Raises OSError when the port is taken."""
-        service = _Service(Handlers({**handlers.unary, **self._further}, handlers.streams), Gate(self._security))
+        service = _Service(replace(handlers, unary={**handlers.unary, **self._further}), Gate(self._security))
         server = aio.server(options=_SERVER_OPTIONS)
         server.add_generic_rpc_handlers((service,))
         credentials = self._security.credentials
@@ -353,16 +357,37 @@ class GrpcTransport:
             await service.local.start()
         return _GrpcServer(server, service, self._serving)
 
-    async def call(self, address: str, method: str, message: bytes, timeout: float) -> bytes:  # noqa: ASYNC109
+    async def call(self, address: str, method: str, message: bytes, timeout: float, to: Envelope = ANY_PEER) -> bytes:  # noqa: ASYNC109
         """One request and its answer. Raises TransportError."""
         try:
-            start = self._connection(address, method).channel.unary_unary(f"/{method}", None, None)
-            answer: bytes | None = await _within(timeout, start(message, metadata=self._caller.metadata(method)))
+            return await self._call(address, method, message, timeout, to)
+        except (TransportError, asyncio.CancelledError):  # a caller's own timeout cancels it
+            self.redial(address, method)
+            raise
+
+    async def open_stream(self, address: str, method: str, to: Envelope = ANY_PEER) -> Stream:
+        """Open a stream; returns when the peer has accepted it. Raises TransportError."""
+        try:
+            return await self._open_stream(address, method, to)
+        except (TransportError, asyncio.CancelledError):
+            self.redial(address, method)
+            raise
+
+    def redial(self, address: str, method: str) -> None:
+        """Resolve the name again, and use the new connection for later calls if it works."""
+        self._channels.redial(self._target(address, method))
+
+    async def _call(self, address: str, method: str, message: bytes, timeout_s: float, to: Envelope) -> bytes:
+        try:
+            connection = self._channels.get(self._target(address, method))
+            path, metadata = self._addressed(method, to)
+            call = connection.track(connection.channel.unary_unary(path, None, None)(message, metadata=metadata))
+            answer: bytes | None = await _within(timeout_s, call)
         except TimeoutError as error:
             raise TransportError(f"{method} at {address} failed: Deadline Exceeded") from error
         except (aio.AioRpcError, aio.UsageError) as error:
             if isinstance(error, aio.AioRpcError):
-                self._caller.failed(address, error.code(), error.details() or "")
+                self._failed(address, error.code(), error.details() or "")
             raise TransportError(f"{method} at {address} failed: {_reason(error)}") from error
         except asyncio.CancelledError:
             if _cancelled_by_caller():
@@ -372,15 +397,16 @@ class GrpcTransport:
             raise TransportError(f"{method} at {address} ended without a reply")
         return answer
 
-    async def open_stream(self, address: str, method: str) -> Stream:
-        """Open a stream; returns when the peer has accepted it. Raises TransportError."""
+    async def _open_stream(self, address: str, method: str, to: Envelope) -> Stream:
         if self._local_streams and address.startswith(LOOPBACK):
-            local = await connect(await self._offered(address, method))
+            local = await connect(await self._offered(address, method, to))
             if local is not None:
                 self._opened.add(local)
                 return local
         try:
-            call = self._connection(address, method).open_stream(method, self._caller.metadata(method))
+            connection = self._channels.get(self._target(address, method))
+            path, metadata = self._addressed(method, to)
+            call: _Call = connection.track(connection.channel.stream_stream(path, None, None)(None, metadata=metadata))
         except aio.UsageError as error:
             raise TransportError(f"cannot open a stream to {address}: {_reason(error)}") from error
         try:
@@ -393,19 +419,32 @@ class GrpcTransport:
             call.cancel()
             raise
         if not accepted:  # the call is over, or will be in a moment; its status says why
-            self._caller.failed(address, await call.code(), await call.details() or "")
+            self._failed(address, await call.code(), await call.details() or "")
             raise TransportError(f"cannot open a stream to {address}: {await call.details()}")
         return _ClientStream(call, address)
 
-    async def _offered(self, address: str, method: str) -> bytes:
+    async def _offered(self, address: str, method: str, to: Envelope) -> bytes:
         """A ticket for a local stream, if one is possible. Raises TransportError if the peer is unreachable."""
         try:
-            return await self.call(address, method + LOCAL, address.encode(), CONNECT_SECONDS)
+            return await self.call(address, method + LOCAL, address.encode(), CONNECT_SECONDS, to)
         except TransportError as error:
             cause = error.__cause__
             if isinstance(cause, aio.AioRpcError) and cause.code() is not grpc.StatusCode.UNAVAILABLE:
                 return b""  # the peer rejects us or has no local streams; the gRPC stream will show which
             raise
+
+    def _addressed(self, method: str, to: Envelope) -> tuple[str, tuple[tuple[str, str | bytes], ...]]:
+        """Return a call's path and metadata."""
+        if to.must_be_checked:
+            method += CHECKED
+        return f"/{method}", (*(self._caller.metadata(method) or ()), (ENVELOPE_KEY, msgspec.json.encode(to)))
+
+    def _failed(self, address: str, code: grpc.StatusCode, details: str) -> None:
+        """Raise RefusedError if that is what a call's status means. Log a problem with the credentials."""
+        if code is REFUSED:
+            cause, _, text = details.partition(" ")
+            raise RefusedError(cause, text) from None
+        self._caller.failed(address, code, details)
 
     async def close(self) -> None:
         """End every stream and connection that this end opened, and servers that a failure left running."""
@@ -415,26 +454,18 @@ class GrpcTransport:
             self._reloading.cancel()
         for server in list(self._serving):
             await server.stop()
-        connections = list(self._connections.values())
-        self._connections.clear()
-        for connection in connections:
-            await connection.close(0)
-        await self._retiring.finish(0)
+        await self._channels.close()
 
-    def _connection(self, address: str, method: str) -> _Connection:
-        name = self._caller.expected_name(method)
-        key = (address, name, method in URGENT)
-        connection = self._connections.get(key)
-        if connection is None:
-            credentials = self._security.credentials
-            if credentials is None:
-                channel = aio.insecure_channel(address, options=_CHANNEL_OPTIONS)
-            else:
-                channel = secure_channel(address, name, credentials, _CHANNEL_OPTIONS)
-                if self._reloading is None:
-                    self._reloading = Tasks().restarting("peer_certificates", self._reload)
-            connection = self._connections[key] = _Connection(channel)
-        return connection
+    def _target(self, address: str, method: str) -> ChannelTarget:
+        return ChannelTarget(address, self._caller.expected_name(method), method in URGENT)
+
+    def _dial(self, target: ChannelTarget) -> aio.Channel:
+        credentials = self._security.credentials
+        if credentials is None:
+            return aio.insecure_channel(target.address, options=_CHANNEL_OPTIONS)
+        if self._reloading is None:
+            self._reloading = Tasks().restarting("peer_certificates", self._reload)
+        return secure_channel(target.address, target.server_name, credentials, _CHANNEL_OPTIONS)
 
     async def _reload(self) -> None:
         """Reconnect to all peers when the certificates change, to retire the old ones quickly."""
@@ -446,10 +477,7 @@ class GrpcTransport:
             material = credentials.refresh()
             if material.serial != serial:
                 serial = material.serial
-                old = list(self._connections.values())
-                self._connections.clear()
-                for connection in old:
-                    self._retiring.start(connection.close(RETIRE_SECONDS))
+                self._channels.renew_all(RETIRE_SECONDS)
 
 
 def _reason(error: BaseException) -> str:

@@ -10,6 +10,7 @@ import errno
 from collections import deque
 from itertools import count
 
+from trizone.cluster.net.envelope import ANY_PEER, Envelope
 from trizone.cluster.net.handler_tasks import HandlerTasks, guarded
 from trizone.cluster.net.transport import Handlers, Server, Stream, TransportError
 
@@ -106,6 +107,7 @@ class MemoryServer:
     def __init__(self, network: MemoryNetwork, address: str, handlers: Handlers) -> None:
         self._network = network
         self.address = address
+        self.admit = handlers.admit
         self._handlers = handlers
         self._streams: set[_MemoryStream] = set()
         self._running = HandlerTasks()
@@ -203,21 +205,33 @@ class MemoryTransport:
         """Listen on `address`. Raises OSError when it is taken."""
         return self._network.listen(address, handlers)
 
-    async def call(self, address: str, method: str, message: bytes, timeout: float) -> bytes:  # noqa: ASYNC109
+    async def call(self, address: str, method: str, message: bytes, timeout: float, to: Envelope = ANY_PEER) -> bytes:  # noqa: ASYNC109
         """One request and its answer. Raises TransportError."""
-        server = self._network.server(address)
         try:
             async with asyncio.timeout(timeout):
+                server = await self._admitting(address, method, to)
                 return await server.answer(method, message)
         except TimeoutError:
             raise TransportError(f"{method} at {address} took longer than {timeout:g} s") from None
 
-    async def open_stream(self, address: str, method: str) -> Stream:
+    async def open_stream(self, address: str, method: str, to: Envelope = ANY_PEER) -> Stream:
         """Open a stream. Raises TransportError when nothing listens there."""
-        stream = self._network.server(address).accept(method)
+        server = await self._admitting(address, method, to)
+        stream = server.accept(method)
         self._streams = [known for known in self._streams if not known.closed]
         self._streams.append(stream)
         return stream
+
+    async def _admitting(self, address: str, method: str, envelope: Envelope) -> MemoryServer:
+        """Return the server at the address, once it has admitted the call."""
+        server = self._network.server(address)
+        await server.admit(method, envelope)
+        if server.stopped:
+            raise TransportError(f"{address} has stopped")
+        return server
+
+    def redial(self, address: str, method: str) -> None:
+        """Do nothing, since every call looks its server up."""
 
     async def close(self) -> None:
         """End every stream that this end opened."""

@@ -14,6 +14,7 @@ from collections import deque
 from collections.abc import Callable, Sequence
 from typing import Final
 
+from trizone.cluster.net.envelope import ANY_PEER, Envelope
 from trizone.cluster.net.sender import Sender
 from trizone.cluster.net.transport import Stream, Transport, TransportError
 from trizone.dynamo.backoff import Backoff
@@ -112,7 +113,9 @@ class OwnerStream:
         method: str,
         receive: Callable[[bytes], None] = lambda _: None,
         changed: Callable[[], None] = lambda: None,
+        to: Envelope = ANY_PEER,
     ) -> None:
+        self._to = to
         self.owner: BatchedStream | None = None
         self._transport = transport
         self._addresses = addresses
@@ -126,10 +129,11 @@ class OwnerStream:
         while True:
             for address in self._addresses:
                 try:
-                    stream = await self._transport.open_stream(address, self._method)
+                    stream = await self._transport.open_stream(address, self._method, self._to)
                 except (TransportError, OSError):
                     continue
                 await self._follow(BatchedStream(stream))
+                self._transport.redial(address, self._method)  # the owner's name may have led to a standby
             await asyncio.sleep(self._backoff.next())
 
     async def _follow(self, stream: BatchedStream) -> None:

@@ -11,6 +11,8 @@ from contextvars import ContextVar
 from dataclasses import dataclass, field
 from typing import NamedTuple, Protocol, TypeAlias
 
+from trizone.cluster.net.envelope import ANY_PEER, Envelope
+
 
 class TransportError(Exception):
     """The peer was unreachable, the connection broke, or the call timed out. The peer may have executed the call."""
@@ -18,6 +20,14 @@ class TransportError(Exception):
 
 class CutOffError(TransportError):
     """An injected fault stopped the call. A handler may raise it to fail the call without a log entry."""
+
+
+class RefusedError(TransportError):
+    """The peer has refused the call for its envelope, and has not executed it. The text is for the operator."""
+
+    def __init__(self, cause: str, text: str) -> None:
+        super().__init__(text)
+        self.cause = cause
 
 
 class CallingOperator(NamedTuple):
@@ -59,12 +69,18 @@ StreamHandler: TypeAlias = Callable[[Stream], Awaitable[None]]
 """Serves one stream; the stream is closed when it returns or raises."""
 
 
+async def _admit_all(_method: str, _envelope: Envelope | None) -> None:
+    """Refuse nobody."""
+
+
 @dataclass(frozen=True)
 class Handlers:
     """A server's handlers, by method."""
 
     unary: Mapping[str, UnaryHandler] = field(default_factory=dict)
     streams: Mapping[str, StreamHandler] = field(default_factory=dict)
+    admit: Callable[[str, Envelope | None], Awaitable[None]] = _admit_all
+    """Runs before each call and stream, with its method and envelope, and may raise RefusedError."""
 
 
 class Server(Protocol):
@@ -87,12 +103,16 @@ class Transport(Protocol):
         """Listen on `address`. Raises OSError when the port is taken."""
         ...
 
-    async def call(self, address: str, method: str, message: bytes, timeout: float) -> bytes:  # noqa: ASYNC109
+    async def call(self, address: str, method: str, message: bytes, timeout: float, to: Envelope = ANY_PEER) -> bytes:  # noqa: ASYNC109
         """One request and its answer. Raises TransportError, also when `timeout` seconds pass."""
         ...
 
-    async def open_stream(self, address: str, method: str) -> Stream:
+    async def open_stream(self, address: str, method: str, to: Envelope = ANY_PEER) -> Stream:
         """Open a stream. Raises TransportError when the peer cannot be reached."""
+        ...
+
+    def redial(self, address: str, method: str) -> None:
+        """Resolve the name again, because a reply may have come from the wrong process. Failures do that anyway."""
         ...
 
     async def close(self) -> None:

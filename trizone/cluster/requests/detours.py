@@ -19,6 +19,7 @@ from typing import Final
 
 from trizone.cluster.catalog.topology import NodePlace, Topology
 from trizone.cluster.features import Feature
+from trizone.cluster.net.envelope import Envelope
 from trizone.cluster.net.transport import Stream, Transport, TransportError
 from trizone.cluster.runtime.tasks import Tasks
 from trizone.cluster.wire import storage_pb2
@@ -114,9 +115,9 @@ class Detours:
 
     async def _open(self, target: NodePlace, relay: NodePlace | None) -> Stream:
         if relay is None:
-            return await self._transport.open_stream(target.address, REQUESTS_METHOD)
+            return await self._transport.open_stream(target.address, REQUESTS_METHOD, Envelope(target.id))
         request = storage_pb2.RelayRequest(cluster_id=self._topology().cluster_id, target=target.id, source=self.name)
-        stream = await self._transport.open_stream(relay.address, RELAY_METHOD)
+        stream = await self._transport.open_stream(relay.address, RELAY_METHOD, Envelope(relay.id))
         try:
             await stream.send(request.SerializeToString())
             if await stream.receive() is None:

@@ -49,6 +49,8 @@ CALLERS: Mapping[str, frozenset[str]] = {
     "Admin/Split": frozenset({OPERATOR}),
     "Admin/Rows": frozenset({OPERATOR}),
     "Admin/RollCall": frozenset({STORAGE_NODE, AUTO_ADMIN}),
+    "Admin/Claim": frozenset({STORAGE_NODE}),
+    "Admin/Runs": frozenset({STORAGE_NODE, AUTO_ADMIN, REPLICATOR}),
     "Admin/Usage": frozenset({STORAGE_NODE}),
     "Admin/Describe": frozenset({ROUTER, OPERATOR}),
     "Admin/": _CONTROL,

@@ -18,6 +18,7 @@ from typing import Final
 
 from trizone.cluster.catalog.topology import NodePlace, Topology
 from trizone.cluster.features import Feature
+from trizone.cluster.net.envelope import Envelope
 from trizone.cluster.net.transport import Transport, TransportError
 from trizone.cluster.runtime.clock import Clock, Trust
 from trizone.cluster.runtime.waiting import wait_at_most
@@ -219,7 +220,9 @@ class TimeKeeper:
     async def _call(self, node: NodePlace, own: node_pb2.ClockState) -> node_pb2.ClockState:
         """Return a node's answer, which is empty if the call fails."""
         try:
-            answer = await self._transport.call(node.address, METHOD, own.SerializeToString(), CALL_TIMEOUT_S)
+            answer = await self._transport.call(
+                node.address, METHOD, own.SerializeToString(), CALL_TIMEOUT_S, Envelope(node.id)
+            )
         except (TransportError, OSError):
             answer = b""
         return node_pb2.ClockState.FromString(answer)

@@ -10,7 +10,7 @@ from typing import ClassVar as _ClassVar, Optional as _Optional, Union as _Union
 DESCRIPTOR: _descriptor.FileDescriptor
 
 class WatchRequest(_message.Message):
-    __slots__ = ("cluster_id", "epoch", "version", "router", "supported_level", "region_levels")
+    __slots__ = ("cluster_id", "epoch", "version", "router", "supported_level", "region_levels", "refusals")
     class RegionLevelsEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -24,13 +24,15 @@ class WatchRequest(_message.Message):
     ROUTER_FIELD_NUMBER: _ClassVar[int]
     SUPPORTED_LEVEL_FIELD_NUMBER: _ClassVar[int]
     REGION_LEVELS_FIELD_NUMBER: _ClassVar[int]
+    REFUSALS_FIELD_NUMBER: _ClassVar[int]
     cluster_id: str
     epoch: int
     version: int
     router: _common_pb2.RouterRecord
     supported_level: int
     region_levels: _containers.ScalarMap[str, int]
-    def __init__(self, cluster_id: _Optional[str] = ..., epoch: _Optional[int] = ..., version: _Optional[int] = ..., router: _Optional[_Union[_common_pb2.RouterRecord, _Mapping]] = ..., supported_level: _Optional[int] = ..., region_levels: _Optional[_Mapping[str, int]] = ...) -> None: ...
+    refusals: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, cluster_id: _Optional[str] = ..., epoch: _Optional[int] = ..., version: _Optional[int] = ..., router: _Optional[_Union[_common_pb2.RouterRecord, _Mapping]] = ..., supported_level: _Optional[int] = ..., region_levels: _Optional[_Mapping[str, int]] = ..., refusals: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class TableRequest(_message.Message):
     __slots__ = ("cluster_id", "name", "definition", "schema_version", "table_version", "tombstones", "record", "inherits_key")
@@ -152,10 +154,12 @@ class NodeRequest(_message.Message):
         DRAIN: _ClassVar[NodeRequest.Change]
         UNDRAIN: _ClassVar[NodeRequest.Change]
         REMOVE: _ClassVar[NodeRequest.Change]
+        ADOPT: _ClassVar[NodeRequest.Change]
     NONE: NodeRequest.Change
     DRAIN: NodeRequest.Change
     UNDRAIN: NodeRequest.Change
     REMOVE: NodeRequest.Change
+    ADOPT: NodeRequest.Change
     CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
     NODE_FIELD_NUMBER: _ClassVar[int]
     CHANGE_FIELD_NUMBER: _ClassVar[int]
@@ -205,7 +209,7 @@ class StatusRequest(_message.Message):
     def __init__(self, cluster_id: _Optional[str] = ...) -> None: ...
 
 class StatusReply(_message.Message):
-    __slots__ = ("catalog", "nodes", "routers", "pid", "member", "loads", "archive", "key_problem", "node_failures", "events")
+    __slots__ = ("catalog", "nodes", "routers", "pid", "member", "loads", "archive", "key_problem", "node_failures", "events", "refusals", "catalog_problems", "region")
     class NodeFailuresEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -223,6 +227,9 @@ class StatusReply(_message.Message):
     KEY_PROBLEM_FIELD_NUMBER: _ClassVar[int]
     NODE_FAILURES_FIELD_NUMBER: _ClassVar[int]
     EVENTS_FIELD_NUMBER: _ClassVar[int]
+    REFUSALS_FIELD_NUMBER: _ClassVar[int]
+    CATALOG_PROBLEMS_FIELD_NUMBER: _ClassVar[int]
+    REGION_FIELD_NUMBER: _ClassVar[int]
     catalog: _common_pb2.CatalogUpdate
     nodes: _containers.RepeatedCompositeFieldContainer[_node_pb2.Report]
     routers: _containers.RepeatedCompositeFieldContainer[_common_pb2.RouterRecord]
@@ -233,7 +240,20 @@ class StatusReply(_message.Message):
     key_problem: str
     node_failures: _containers.ScalarMap[str, str]
     events: _containers.RepeatedCompositeFieldContainer[ClusterEvent]
-    def __init__(self, catalog: _Optional[_Union[_common_pb2.CatalogUpdate, _Mapping]] = ..., nodes: _Optional[_Iterable[_Union[_node_pb2.Report, _Mapping]]] = ..., routers: _Optional[_Iterable[_Union[_common_pb2.RouterRecord, _Mapping]]] = ..., pid: _Optional[int] = ..., member: _Optional[_Union[MemberRecord, _Mapping]] = ..., loads: _Optional[_Iterable[_Union[PartitionLoad, _Mapping]]] = ..., archive: _Optional[_Union[ArchiveStatus, _Mapping]] = ..., key_problem: _Optional[str] = ..., node_failures: _Optional[_Mapping[str, str]] = ..., events: _Optional[_Iterable[_Union[ClusterEvent, _Mapping]]] = ...) -> None: ...
+    refusals: _containers.RepeatedScalarFieldContainer[str]
+    catalog_problems: _containers.RepeatedScalarFieldContainer[str]
+    region: str
+    def __init__(self, catalog: _Optional[_Union[_common_pb2.CatalogUpdate, _Mapping]] = ..., nodes: _Optional[_Iterable[_Union[_node_pb2.Report, _Mapping]]] = ..., routers: _Optional[_Iterable[_Union[_common_pb2.RouterRecord, _Mapping]]] = ..., pid: _Optional[int] = ..., member: _Optional[_Union[MemberRecord, _Mapping]] = ..., loads: _Optional[_Iterable[_Union[PartitionLoad, _Mapping]]] = ..., archive: _Optional[_Union[ArchiveStatus, _Mapping]] = ..., key_problem: _Optional[str] = ..., node_failures: _Optional[_Mapping[str, str]] = ..., events: _Optional[_Iterable[_Union[ClusterEvent, _Mapping]]] = ..., refusals: _Optional[_Iterable[str]] = ..., catalog_problems: _Optional[_Iterable[str]] = ..., region: _Optional[str] = ...) -> None: ...
+
+class MemberRuns(_message.Message):
+    __slots__ = ("own", "others", "leads")
+    OWN_FIELD_NUMBER: _ClassVar[int]
+    OTHERS_FIELD_NUMBER: _ClassVar[int]
+    LEADS_FIELD_NUMBER: _ClassVar[int]
+    own: int
+    others: _containers.RepeatedScalarFieldContainer[int]
+    leads: bool
+    def __init__(self, own: _Optional[int] = ..., others: _Optional[_Iterable[int]] = ..., leads: bool = ...) -> None: ...
 
 class ClusterEvent(_message.Message):
     __slots__ = ("time", "text")

@@ -224,7 +224,7 @@ class PartitionRecord(_message.Message):
     def __init__(self, partition: _Optional[int] = ..., table: _Optional[int] = ..., low: _Optional[bytes] = ..., high: _Optional[bytes] = ..., replicas: _Optional[_Iterable[_Union[ReplicaRecord, _Mapping]]] = ..., membership_version: _Optional[int] = ..., preferred_leader: _Optional[int] = ..., state: _Optional[_Union[PartitionRecord.State, str]] = ..., version: _Optional[int] = ..., leaving: _Optional[_Iterable[int]] = ..., dropping: _Optional[_Iterable[_Union[DropRecord, _Mapping]]] = ..., change: _Optional[_Union[PartitionRecord.Change, str]] = ..., founders: _Optional[_Iterable[int]] = ..., low_key: _Optional[bytes] = ..., high_key: _Optional[bytes] = ..., parent: _Optional[int] = ..., children: _Optional[_Iterable[int]] = ..., first_leader: _Optional[int] = ..., split: _Optional[_Union[Split, _Mapping]] = ...) -> None: ...
 
 class CatalogUpdate(_message.Message):
-    __slots__ = ("cluster_id", "epoch", "from_version", "version", "tables", "removed_tables", "partitions", "removed_partitions", "nodes", "removed_nodes", "not_leader", "leader", "users", "removed_users", "feature_level", "required_level", "tombstones", "removed_tombstones", "records", "removed_records")
+    __slots__ = ("cluster_id", "epoch", "from_version", "version", "tables", "removed_tables", "partitions", "removed_partitions", "nodes", "removed_nodes", "not_leader", "leader", "users", "removed_users", "feature_level", "required_level", "tombstones", "removed_tombstones", "records", "removed_records", "leader_run")
     CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
     EPOCH_FIELD_NUMBER: _ClassVar[int]
     FROM_VERSION_FIELD_NUMBER: _ClassVar[int]
@@ -245,6 +245,7 @@ class CatalogUpdate(_message.Message):
     REMOVED_TOMBSTONES_FIELD_NUMBER: _ClassVar[int]
     RECORDS_FIELD_NUMBER: _ClassVar[int]
     REMOVED_RECORDS_FIELD_NUMBER: _ClassVar[int]
+    LEADER_RUN_FIELD_NUMBER: _ClassVar[int]
     cluster_id: str
     epoch: int
     from_version: int
@@ -265,4 +266,5 @@ class CatalogUpdate(_message.Message):
     removed_tombstones: _containers.RepeatedScalarFieldContainer[int]
     records: _containers.RepeatedCompositeFieldContainer[KindRecord]
     removed_records: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, cluster_id: _Optional[str] = ..., epoch: _Optional[int] = ..., from_version: _Optional[int] = ..., version: _Optional[int] = ..., tables: _Optional[_Iterable[_Union[TableRecord, _Mapping]]] = ..., removed_tables: _Optional[_Iterable[int]] = ..., partitions: _Optional[_Iterable[_Union[PartitionRecord, _Mapping]]] = ..., removed_partitions: _Optional[_Iterable[int]] = ..., nodes: _Optional[_Iterable[_Union[NodeRecord, _Mapping]]] = ..., removed_nodes: _Optional[_Iterable[int]] = ..., not_leader: bool = ..., leader: _Optional[str] = ..., users: _Optional[_Iterable[_Union[UserRecord, _Mapping]]] = ..., removed_users: _Optional[_Iterable[int]] = ..., feature_level: _Optional[int] = ..., required_level: _Optional[int] = ..., tombstones: _Optional[_Iterable[_Union[TableRecord, _Mapping]]] = ..., removed_tombstones: _Optional[_Iterable[int]] = ..., records: _Optional[_Iterable[_Union[KindRecord, _Mapping]]] = ..., removed_records: _Optional[_Iterable[str]] = ...) -> None: ...
+    leader_run: int
+    def __init__(self, cluster_id: _Optional[str] = ..., epoch: _Optional[int] = ..., from_version: _Optional[int] = ..., version: _Optional[int] = ..., tables: _Optional[_Iterable[_Union[TableRecord, _Mapping]]] = ..., removed_tables: _Optional[_Iterable[int]] = ..., partitions: _Optional[_Iterable[_Union[PartitionRecord, _Mapping]]] = ..., removed_partitions: _Optional[_Iterable[int]] = ..., nodes: _Optional[_Iterable[_Union[NodeRecord, _Mapping]]] = ..., removed_nodes: _Optional[_Iterable[int]] = ..., not_leader: bool = ..., leader: _Optional[str] = ..., users: _Optional[_Iterable[_Union[UserRecord, _Mapping]]] = ..., removed_users: _Optional[_Iterable[int]] = ..., feature_level: _Optional[int] = ..., required_level: _Optional[int] = ..., tombstones: _Optional[_Iterable[_Union[TableRecord, _Mapping]]] = ..., removed_tombstones: _Optional[_Iterable[int]] = ..., records: _Optional[_Iterable[_Union[KindRecord, _Mapping]]] = ..., removed_records: _Optional[_Iterable[str]] = ..., leader_run: _Optional[int] = ...) -> None: ...

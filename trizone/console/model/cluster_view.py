@@ -29,7 +29,7 @@ from trizone.console.model.cells import (
 from trizone.console.model.table_view import key_label
 from trizone.toolkit.client.clock_status import describe_clocks
 from trizone.toolkit.client.sickness_status import describe_impairments
-from trizone.toolkit.client.status_model import PartitionStatus, Status, health_of
+from trizone.toolkit.client.status_model import PartitionStatus, Status, health_of, identity_findings
 
 REFRESH_S: Final = 0.5
 REFRESH_PER_PARTITION_S: Final = 0.005
@@ -122,9 +122,9 @@ class ClusterPicture:
 
     @property
     def findings(self) -> list[str]:
-        """A paragraph for each impaired node, broken link and wrong clock, with its remedy."""
+        """A paragraph for each impaired node, broken link, refusal and wrong clock, with its remedy."""
         sickness = describe_impairments(self.status.impaired, self.status.slow_nodes, self.status.broken_links)
-        return [*map(" ".join, sickness), *describe_clocks(self.status.clocks)]
+        return [*map(" ".join, sickness), *identity_findings(self.status), *describe_clocks(self.status.clocks)]
 
     @property
     def busy(self) -> bool:

@@ -21,6 +21,7 @@ from functools import partial
 from typing import Final
 
 from trizone.cluster.failures import failed_action
+from trizone.cluster.net.envelope import Envelope
 from trizone.cluster.net.owner_stream import BatchedStream, OwnerStream
 from trizone.cluster.net.transport import Stream, Transport
 from trizone.cluster.runtime.tasks import Tasks
@@ -228,7 +229,9 @@ class _OwnerTerm:
             self.journals[id_].table = table
             for region in self.journals[id_].journal.regions:
                 if region not in self._links and region != table.region:
-                    link = self._links[region] = OwnerStream(self._transport, self._peers.addresses(region), METHOD)
+                    link = self._links[region] = OwnerStream(
+                        self._transport, self._peers.addresses(region), METHOD, to=Envelope(region=region)
+                    )
                     self._tasks.restarting("journal_link", link.run)
 
     async def _tick(self) -> None:

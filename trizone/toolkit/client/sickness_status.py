@@ -18,6 +18,7 @@ from trizone.cluster.wire import common_pb2, node_pb2
 NAMED_MAX: Final = 10
 SLOW_REMEDY: Final = "It keeps its work, because other zones are slow too. Check what they share."
 LINK_REMEDY: Final = "Check the firewall, the routes and the name resolution between the two."
+REFUSED_REMEDY: Final = "Some processes refuse each other, which can cause this. Resolve that first."
 
 
 @dataclass(frozen=True)

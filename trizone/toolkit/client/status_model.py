@@ -25,11 +25,20 @@ from trizone.dynamo.access.readings import ambiguous_policies
 from trizone.dynamo.keys import AFTER_ALL_KEYS
 from trizone.dynamo.table import decode_table
 from trizone.toolkit.client.clock_status import ClockProblem, clock_problems
-from trizone.toolkit.client.sickness_status import BrokenLink, ImpairedNode, broken_links, impaired_nodes, slow_nodes
+from trizone.toolkit.client.node_warnings import node_warnings
+from trizone.toolkit.client.sickness_status import (
+    REFUSED_REMEDY,
+    BrokenLink,
+    ImpairedNode,
+    broken_links,
+    impaired_nodes,
+    slow_nodes,
+)
 from trizone.toolkit.local.data_directory import ProcessRecord
 
 REPLICAS = 3
 """The replication factor."""
+FINDINGS_NAMED = 5
 
 
 @dataclass(frozen=True)
@@ -181,6 +190,12 @@ class Status:
     broken_links: tuple[BrokenLink, ...] = ()
     slow_nodes: Mapping[str, str] = field(default_factory=dict)
     """The measurement of each node that is slow without being impaired for it."""
+    refusals: tuple[str, ...] = ()
+    """Which processes refuse each other's calls, why, and the remedy."""
+    catalog_problems: tuple[str, ...] = ()
+    """What auto-admin waits for before it adopts a node's copy of the catalog."""
+    node_warnings: tuple[str, ...] = ()
+    """Duplicate names, wrong regions and misspelled zones."""
 
 
 def status_of(endpoint: str, survey: Survey, launched: Sequence[ProcessRecord] = ()) -> Status:
@@ -200,6 +215,11 @@ def status_of(endpoint: str, survey: Survey, launched: Sequence[ProcessRecord] =
     plain = tuple(sorted(report.node.name for report in reports.values() if not report.encrypted))
     absent = tuple(each.name for each in silent if each.role == "storagenode")
     definitions = [decode_table(record.definition) for record in catalog.tables]
+    refusals = {text for report in reports.values() for text in report.refusals}
+    refusals |= {text for member in members.values() for text in member.refusals}
+    links = broken_links(reports.values(), {node.node: node.name for node in catalog.nodes}, _routers(members.values()))
+    nodes = [node for node in catalog.nodes if not node.removed]
+    region = max((member.region for member in members.values()), default="")
     return Status(
         endpoint=endpoint,
         processes=processes,
@@ -222,9 +242,10 @@ def status_of(endpoint: str, survey: Survey, launched: Sequence[ProcessRecord] =
         events=tuple((each.time, each.text) for member in members.values() for each in member.events),
         clocks=clock_problems(reports.values()),
         impaired=impaired_nodes(reports.values()),
-        broken_links=broken_links(
-            reports.values(), {node.node: node.name for node in catalog.nodes}, _routers(members.values())
-        ),
+        broken_links=tuple(replace(link, remedy=REFUSED_REMEDY) for link in links) if refusals else links,
+        node_warnings=tuple(node_warnings(nodes, reports, region)),
+        refusals=tuple(sorted(refusals)),
+        catalog_problems=tuple(text for member in members.values() for text in member.catalog_problems),
         slow_nodes=slow_nodes(reports.values()),
     )
 
@@ -251,6 +272,15 @@ def _problems(
 def _replay_progress(replicas: Iterable[node_pb2.ReplicaReport]) -> str:
     left = sum(max(replica.position - replica.applied, 0) for replica in replicas)
     return f"{left:,} log {'entry' if left == 1 else 'entries'} left to apply"
+
+
+def identity_findings(status: Status) -> Iterator[str]:
+    """Yield what adoption waits for, and the first refusals and warnings about nodes."""
+    yield from status.catalog_problems
+    for texts in (status.refusals, status.node_warnings):
+        yield from texts[:FINDINGS_NAMED]
+        if len(texts) > FINDINGS_NAMED:
+            yield f"trizone status --json lists {len(texts) - FINDINGS_NAMED:,} more of these."
 
 
 def health_of(partition: PartitionStatus, status: Status) -> str:
@@ -426,14 +456,15 @@ def _partition(
     leader = None
     epoch = 0
     replicas = []
+    zones = {place.node: nodes.get(place.node, place).zone for place in record.replicas}  # a replica's own may be old
     for place in record.replicas:
         name = nodes[place.node].name if place.node in nodes else str(place.node)
         replica = reported.get(place.node, {}).get(place.replica)
         if replica is None:
-            replicas.append(ReplicaStatus(name, place.zone, "unknown", None, None))
+            replicas.append(ReplicaStatus(name, zones[place.node], "unknown", None, None))
             continue
         role = "log" if place.log_only else replica.role
-        replicas.append(ReplicaStatus(name, place.zone, role, replica.position, replica.applied))
+        replicas.append(ReplicaStatus(name, zones[place.node], role, replica.position, replica.applied))
         if replica.epoch > epoch:  # a leader of an older epoch does not know yet that it was deposed
             leader = None
             epoch = replica.epoch
@@ -450,7 +481,7 @@ def _partition(
         epoch,
         leader,
         tuple(replicas),
-        _state(record, reported, hung),
+        _state(record, reported, hung, zones),
         keys=(partition.low.hex(), None if partition.high == AFTER_ALL_KEYS else partition.high.hex()),
         items=counts.items if counts else None,
         size_bytes=counts.size if counts else None,
@@ -460,7 +491,7 @@ def _partition(
     )
 
 
-def _state(record: common_pb2.PartitionRecord, reported: dict[int, Any], hung: set[int]) -> str:
+def _state(record: common_pb2.PartitionRecord, reported: dict[int, Any], hung: set[int], zones: dict[int, str]) -> str:
     """Return "ok", "rebuilding" or "degraded", as `PartitionStatus` defines them."""
     wanted = [place for place in record.replicas if place.replica not in record.leaving]
     replicas = (None if place.log_only else reported.get(place.node, {}).get(place.replica) for place in wanted)
@@ -471,5 +502,5 @@ def _state(record: common_pb2.PartitionRecord, reported: dict[int, Any], hung: s
     stands_in = record.leaving and any(place.log_only for place in wanted)
     if record.change and not stands_in:
         return "rebuilding"
-    has_enough_zones = len({place.zone for place in wanted}) == max(len(wanted), REPLICAS)
+    has_enough_zones = len({zones[place.node] for place in wanted}) == max(len(wanted), REPLICAS)
     return "ok" if are_all_working and has_enough_zones else "degraded"

@@ -349,15 +349,6 @@ def test_a_drop_order_ends_only_when_its_own_node_confirms_it() -> None:
     assert ForgetReplicas(topology.at, frozenset({400})) in actions
 
 
-def test_nothing_is_planned_on_a_catalog_older_than_what_a_node_holds() -> None:
-    scene = Scene(nodes(2), 1)
-    scene.lose(1)
-    assert scene.steps(LOST) != []
-    newer = node_pb2.Report(node=common_pb2.NodeRecord(node=2), catalog_epoch=9, catalog_version=1)
-    scene.view = scene.view.with_report(newer, LOST)
-    assert scene.steps(LOST) == []
-
-
 def test_a_plan_made_for_an_older_catalog_is_not_applied() -> None:
     scene = Scene(nodes(2), 1)
     scene.lose(1)

@@ -55,15 +55,3 @@ def test_partial_reports_give_the_same_view_as_full_reports(seed: int) -> None:
 def test_a_partial_report_from_an_unknown_node_is_ignored() -> None:
     view = View().with_report(node_pb2.Report(node=NODE, partial=True, replicas=[replica(1, Random(1))]), 1.0)
     assert view == View()
-
-
-def test_newest_copy_is_the_highest_catalog_version_among_connected_nodes():
-    random, view, versions = Random(1), View(), {}
-    for now in range(300):
-        if (node := random.randrange(4)) in versions and random.random() < 0.4:
-            view = view.without(node)
-            del versions[node]
-        else:
-            versions[node] = random.randrange(6)
-            view = view.with_report(node_pb2.Report(node={"node": node}, catalog_version=versions[node]), now)
-        assert view.newest_copy == (0, max(versions.values(), default=0))

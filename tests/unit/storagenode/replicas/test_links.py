@@ -81,7 +81,7 @@ class Pipes(SilentTransport):
         self.lanes: list[Pipe] = []
         self.control = Pipe()
 
-    async def open_stream(self, address: str, method: str) -> Pipe:
+    async def open_stream(self, address: str, method: str, _to) -> Pipe:
         if address != "n2:1":
             return await super().open_stream(address, method)
         if method == CONTROL_METHOD:
@@ -94,7 +94,7 @@ async def linked() -> tuple[LoneNode, PeerLink, Pipe]:
     """Return a node, its connected link to node 2, and the pipe of that link's live lane."""
     node = LoneNode(clock=ManualClock(), transport=Pipes())
     await settle()
-    return node, node.peers.link(2), node.transport.lanes[0]
+    return node, node.peers.link(2), node.transport.unchecked.lanes[0]
 
 
 def leader_with_news(node: LoneNode, partition: int = PARTITION, size: int = 1) -> HostedReplica:
@@ -204,7 +204,7 @@ async def test_one_frame_of_votes_waits_for_the_first_connection(count):
     for _ in range(count):
         node.peers.link(2).send(hosted, VoteRequest(OURS, THEIRS, 1, 0, 0))
     await settle()
-    pipe = node.transport.lanes[0]
+    pipe = node.transport.unchecked.lanes[0]
     assert len(pipe.sent.get_nowait().votes.requests) == min(count, PARTITIONS_PER_TURN)
     assert pipe.sent.empty()
 
@@ -262,7 +262,7 @@ async def test_a_beat_passes_a_large_batch_once_the_feature_level_allows(
     await settle()
     link.beat()
     await settle()
-    assert (node.transport.control.sent.qsize(), live.sent.qsize()) == ((1, 0) if passes else (0, 1))
+    assert (node.transport.unchecked.control.sent.qsize(), live.sent.qsize()) == ((1, 0) if passes else (0, 1))
 
 
 @in_virtual_time
@@ -275,7 +275,7 @@ async def test_a_large_batch_that_needs_longer_is_not_sent_again_forever() -> No
         nonlocal pipe
         if pipe.closed.is_set():
             await node.run_for(2 * RECONNECT_INTERVAL_S)
-            pipe = node.transport.lanes[-1]
+            pipe = node.transport.unchecked.lanes[-1]
         hosted.replica.sending.append_for = lambda peer, _: Append(OURS, peer, 1, 0, 0, (Entry(1, 1, bytes(size)),), 0)
         link.wake(hosted, THEIRS)
         batch = await pipe.next_appends()

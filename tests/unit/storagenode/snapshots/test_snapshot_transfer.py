@@ -72,9 +72,9 @@ class Wire(SilentTransport):
         self.replies: list[Reply] = []
         self.fault: Callable[[int, Reply], Reply] = lambda _, reply: reply
 
-    async def call(self, address: str, method: str, message: bytes, timeout: float) -> bytes:  # noqa: ASYNC109
+    async def call(self, address: str, method: str, message: bytes, timeout: float, to) -> bytes:  # noqa: ASYNC109
         """One request and its answer."""
-        assert (address, method, timeout > 0) == (f"n{SOURCE_NODE}:1", METHOD, True)
+        assert (address, to.node, method, timeout > 0) == (f"n{SOURCE_NODE}:1", SOURCE_NODE, METHOD, True)
         async with asyncio.timeout(timeout):  # Python 3.11's `wait_for` can swallow a cancellation
             reply = Reply.FromString(await self.source.source.serve(message))
         self.replies.append(reply)
@@ -372,9 +372,9 @@ def test_fetches_from_a_dead_node_do_not_hold_up_one_from_a_live_node():
     async def story(transfer):
         node, call = transfer.target.node, transfer.wire.call
 
-        async def third_is_dead(address, method, message, timeout_s):
+        async def third_is_dead(address, method, message, timeout_s, to):
             if address != "n3:1":
-                return await call(address, method, message, timeout_s)
+                return await call(address, method, message, timeout_s, to)
             await asyncio.sleep(timeout_s)
             raise TransportError("no answer")
 

@@ -42,7 +42,7 @@ async def test_a_long_replay_keeps_no_other_replica_waiting(monkeypatch):
 
 @in_virtual_time
 async def test_the_start_and_the_end_of_a_fetch_are_reported():
-    async def time_out(_address, _method, _message, timeout_s):
+    async def time_out(_address, _method, _message, timeout_s, _to):
         await asyncio.sleep(timeout_s)
         raise TransportError("no answer")
 

@@ -27,7 +27,7 @@ class PeersWithoutSnapshots(SilentTransport):
         self.asked = []
         self.on_request = lambda: None
 
-    async def call(self, _address, _method, message, _timeout):
+    async def call(self, _address, _method, message, _timeout, _to):
         self.asked.append(replication_pb2.SnapshotRequest.FromString(message).to_node)
         return Reply(state=self.on_request() or Reply.NONE).SerializeToString()
 

@@ -1,0 +1,115 @@
+"""Writes the catalog's record of its history, and decides between the catalog and a node's copy that it lacks.
+
+`trizone/cluster/catalog/history.py` explains branches.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable
+from dataclasses import astuple, replace
+from enum import Enum, auto
+
+import msgspec
+
+from trizone.autoadmin.catalog.changes import Catalog, CatalogChange, Counters, adopted
+from trizone.cluster.archive.records import ROOTS
+from trizone.cluster.catalog.history import HISTORIES, OWN_HISTORY, CatalogHistory, covers, merged, parting
+from trizone.cluster.catalog.records import CatalogRecord, each_record
+from trizone.cluster.catalog.topology import NodePlace, Topology
+from trizone.cluster.features import Feature
+
+_KEY = HISTORIES.key(OWN_HISTORY)
+
+
+class Winner(Enum):
+    """Which of two catalogs has all that matters of both."""
+
+    COPY = auto()
+    OWN = auto()
+    NEITHER = auto()
+
+
+def on_branch(before: Topology, change: CatalogChange, branch: int) -> CatalogChange:
+    """Return the change as a part of `branch`, a random id. The first table gives a new history its id."""
+    update, history = change.update, before.history
+    if history.branch == branch or not update.from_version:
+        return change
+    if max(before.required_level, update.required_level) < Feature.IDENTITIES or not (history.id or update.tables):
+        return change
+    history = next((HISTORIES.value(each) for each in update.records if each.key == _KEY), history)
+    begun = CatalogHistory(
+        history.id or f"{branch:x}", history.fork, branch, merged(before.branch_ends), history.given_up
+    )
+    return with_history(change, begun)
+
+
+def with_history(change: CatalogChange, history: CatalogHistory) -> CatalogChange:
+    """Return the change, which then also stores this record."""
+    others = (each for each in change.update.records if each.key != _KEY)
+    record = CatalogRecord(_KEY, HISTORIES.encode(history), change.update.version)
+    return replace(change, update=replace(change.update, records=(*others, record)))
+
+
+def lacks(own: Topology, history: str | None, branch: int, at: tuple[int, int]) -> bool:
+    """Return whether a node's copy has changes that `own` lacks. `history` is None if the node is too old to say."""
+    if history is None or at == (0, 0):
+        return at > own.at
+    if history != own.history.id:  # a catalog that never had a table yields to any other
+        return bool(history)
+    return not covers(own.covered_ends, branch, at)
+
+
+def choose(own: Topology, copy: Topology) -> Winner:
+    """Choose between auto-admin's catalog and a copy that it lacks."""
+    if not own.history.id:
+        return Winner.COPY
+    if own.history.id != copy.history.id:
+        return Winner.NEITHER
+    _, parted = parting(own.branch_ends, copy.branch_ends)
+    ours, theirs = _versions(own), _versions(copy)
+    if not _has_changed(ours, theirs, parted) or covers(copy.covered_ends, own.history.branch, own.at):
+        return Winner.COPY
+    return Winner.NEITHER if _has_changed(theirs, ours, parted) else Winner.OWN
+
+
+def _versions(topology: Topology) -> dict[object, int]:
+    """Return the version of each record, except those that are written again by themselves, such as addresses."""
+    versions: dict[object, int] = {}
+    versions.update((("table", key), each.version) for key, each in topology.tables.items())
+    versions.update((("partition", key), each.version) for key, each in topology.partitions.items())
+    versions.update((("user", key), each.version) for key, each in topology.users.items())
+    for record in each_record(topology.records):
+        if not record.key.startswith((_KEY, ROOTS.key(""))):
+            versions[record.key] = record.version
+    return versions
+
+
+def _has_changed(versions: dict[object, int], others: dict[object, int], parted: int) -> bool:
+    """Return whether a catalog has written or deleted a record since it parted from the other."""
+    has_deleted = any(version <= parted and key not in versions for key, version in others.items())
+    return has_deleted or any(version > parted for version in versions.values())
+
+
+def awaited(copy: Topology, present: Collection[int]) -> list[NodePlace]:
+    """Return the copy's nodes that are not present, or none if two zones are complete, and at most one is not.
+
+    A table is used only once two of its three zones know it, so one of those is then present.
+    """
+    missing = [place for place in copy.nodes.values() if place.id not in present]
+    zones = {place.zone for place in copy.nodes.values()}
+    complete = zones - {place.zone for place in missing}
+    return [] if len(complete) >= max(2, len(zones) - 1) else missing
+
+
+def replaced_by(catalog: Catalog, chosen: Topology, given_up: Iterable[Topology], branch: int) -> CatalogChange:
+    """Return the change that continues `chosen` in a new epoch. Nodes that hold a copy in `given_up` then follow it."""
+    every = [chosen, catalog.topology, *given_up]
+    change = adopted(replace(chosen, epoch=max(each.epoch for each in every)))
+    # Replicas of the other catalogs may still be on disks, so none of their ids is given out again.
+    used = [catalog.counters, *(adopted(each).counters for each in every)]
+    change = replace(change, counters=Counters(*map(max, *map(astuple, used))))
+    related = [each for each in every if each.history.id == chosen.history.id]
+    if not any(each.history.branch for each in related):
+        return change
+    ended, replaced = merged(chosen.branch_ends), merged(*(each.covered_ends for each in related))
+    return with_history(change, msgspec.structs.replace(chosen.history, branch=branch, ended=ended, given_up=replaced))

@@ -1,0 +1,114 @@
+"""The transport of a service: it introduces the process in each call, and checks each caller's envelope."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable
+from dataclasses import replace
+from typing import TypeAlias
+
+import msgspec
+
+from trizone.cluster.catalog.topology import Topology
+from trizone.cluster.features import Feature
+from trizone.cluster.identity import rules
+from trizone.cluster.identity.leader_contact import LeaderContact
+from trizone.cluster.identity.refusals import Refusals
+from trizone.cluster.net.envelope import ANY_PEER, Envelope, Introduction
+from trizone.cluster.net.transport import Handlers, RefusedError, Server, Stream, Transport
+from trizone.cluster.runtime.clock import Clock
+from trizone.cluster.security.access import REGIONS
+from trizone.cluster.settings import Settings
+
+Check: TypeAlias = Callable[[str, Introduction], Awaitable[None]]
+"""A service's own check of a method's caller. It raises RefusedError."""
+
+
+class CheckedTransport:
+    """Wraps `unchecked`, whose calls name no sender. `topology` returns the process's copy of the catalog."""
+
+    def __init__(
+        self, unchecked: Transport, role: str, settings: Settings, topology: Callable[[], Topology], clock: Clock
+    ) -> None:
+        self.unchecked = unchecked
+        self.topology = topology
+        self.leader = LeaderContact()
+        self.refusals = Refusals(clock)
+        self.checks: list[Check] = []
+        self.on_refused: Callable[[str, RefusedError], None] = lambda _method, _error: None
+        """Called when another process refuses this one."""
+        self._own = Introduction(role, "", settings.cluster_id, settings.region, settings.fork, settings.launch_id)
+
+    def describe(self, **fields: object) -> None:
+        """Set fields of the process's introduction."""
+        self._own = msgspec.structs.replace(self._own, **fields)
+
+    def introduction(self) -> Introduction:
+        """Return what the process says about itself now."""
+        leader, history = self.leader, self.topology().history
+        return msgspec.structs.replace(
+            self._own, history=history.id, leader_run=leader.run, hears_leader=leader.is_current
+        )
+
+    async def serve(self, address: str, handlers: Handlers) -> Server:
+        """Serve the callers that pass all checks."""
+        server = await self.unchecked.serve(address, replace(handlers, admit=self._admit))
+        if not self._own.address:
+            self.describe(address=server.address)
+        return server
+
+    async def call(self, address: str, method: str, message: bytes, timeout: float, to: Envelope = ANY_PEER) -> bytes:  # noqa: ASYNC109
+        """Make a call in this process's name. Raises TransportError."""
+        try:
+            return await self.unchecked.call(address, method, message, timeout, self._signed(method, to))
+        except RefusedError as error:
+            self._refused(method, error)
+            raise
+
+    async def open_stream(self, address: str, method: str, to: Envelope = ANY_PEER) -> Stream:
+        """Open a stream in this process's name. Raises TransportError."""
+        try:
+            return await self.unchecked.open_stream(address, method, self._signed(method, to))
+        except RefusedError as error:
+            self._refused(method, error)
+            raise
+
+    def redial(self, address: str, method: str) -> None:
+        """Have the name resolved again."""
+        self.unchecked.redial(address, method)
+
+    async def close(self) -> None:
+        """Close the wrapped transport."""
+        await self.unchecked.close()
+
+    def _signed(self, method: str, to: Envelope) -> Envelope:
+        own = self.introduction()
+        # All processes of a fork or a launch check envelopes, so one that does not may be the copy's original.
+        must_be_checked = bool(own.fork or (own.launch and not method.startswith(REGIONS)))
+        return Envelope(to.node, to.region, own, must_be_checked)
+
+    def _refused(self, method: str, error: RefusedError) -> None:
+        self.refusals.add(error)
+        self.on_refused(method, error)
+
+    async def _admit(self, method: str, envelope: Envelope | None) -> None:
+        try:
+            if envelope is None:
+                self._check_older_caller(method)
+                return
+            rules.check_envelope(self.introduction(), method, envelope, self._name_of)
+            if envelope.sender is not None:
+                for check in self.checks:
+                    await check(method, envelope.sender)
+        except RefusedError as error:
+            self.refusals.add(error)
+            raise
+
+    def _check_older_caller(self, method: str) -> None:
+        """Keep older releases from the data once the cluster has none. Their commands may still ask for the status."""
+        if method.startswith(("Storage/", "Peer/")) and self.topology().required_level >= Feature.IDENTITIES:
+            finding = "it runs an older release than the cluster requires"
+            raise rules.refusal(rules.RefusalCause.TOO_OLD, self._own, f"a caller of {method}", finding)
+
+    def _name_of(self, node: int) -> str:
+        place = self.topology().node(node)
+        return f"node {node}" if place is None else f"node {place.name} (id {node})"
