@@ -54,6 +54,8 @@ class StorageNodeMetrics(Collector):
         yield _gauge("trash_bytes", "Bytes of the stores of dropped replicas.", node.space.trash_bytes)
         yield _gauge("disk_short_of_space", "1 while growing writes are refused.", int(node.short_of_space))
         yield _gauge("incarnation", "How often the node has started.", node.identity.incarnation)
+        unconfirmed = sum(not node.peers.admits(hosted) for hosted in replicas)
+        yield _gauge("replicas_in_roll_call", "Replicas that wait for their peers after a start.", unconfirmed)
         yield _gauge("catalog_version", "Version of the catalog in use.", node.topology.version)
         yield from _index_metrics(node.feeds.indexes.lags())
         yield _counter("flushes", "Flushes of the log.", node.flusher.flushes)

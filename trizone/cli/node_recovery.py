@@ -15,6 +15,8 @@ from collections.abc import Iterator, Sequence
 from contextlib import closing, contextmanager
 from pathlib import Path
 
+from msgspec.structs import replace
+
 from trizone.cluster.catalog.splits import shown_name
 from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.catalog.witnesses import witnessed_names
@@ -99,7 +101,8 @@ def _settings(data: Path, files: Sequence[str], name: str) -> StorageNodeSetting
     settings = settings_in(files or [str(path)], [StorageNodeSettings], None if files else {})
     if settings.name != name:
         raise CommandError(f"The settings are of node {settings.name}, not of {name}.")
-    return settings
+    # In a copied or moved directory, the file still names the former folder until the next start.
+    return settings if files else replace(settings, data=str(data.absolute() / "nodes" / name))
 
 
 @contextmanager

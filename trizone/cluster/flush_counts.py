@@ -4,7 +4,8 @@ Storage nodes and auto-admin's members compare these counts in the *roll call* (
 detect a log that has lost flushed data. Each is an *attester* for the others: it remembers their counts. A *run* is the
 life of a process from one start to its end.
 
-The file is a list of 32-byte records: id u64, run u64, count u64, 4 zero bytes, CRC-32. The first is the process's own.
+The file is a list of 32-byte records: id u64, run u64, count u64, 4 zero bytes, CRC-32. The first is the process's own,
+and has 1 in place of the run (releases up to 0.5.0: 0).
 Records are overwritten in place. None crosses a sector, and a damaged one is ignored.
 
 The own count is written after each flush of the log and before its acknowledgements, but synced only once a second. It
@@ -33,6 +34,7 @@ FORGOTTEN: Final = (1 << 64) - 1
 CONTRADICTED: Final = FORGOTTEN - 1
 """Stored in the same way if it is the peers that have lost entries which this process has committed."""
 
+_OWN: Final = 1
 _FIELDS: Final = struct.Struct("<QQQ4x")
 _RECORD_BYTES: Final = _FIELDS.size + 4
 
@@ -49,6 +51,7 @@ class FlushCounts:
         self.heard: dict[int, Heard] = {}
         self.owner = 0
         self._flushes = 0
+        self._is_of_older_release = False
         self._disk = disk
         self._folder = folder
         self._file: File | None = None
@@ -66,6 +69,7 @@ class FlushCounts:
             else:
                 self.owner = id_
                 self._flushes = flushes
+                self._is_of_older_release = not run
 
     def loss(self, owner: int, flushes: int) -> str:
         """Return the evidence that a log with this count has lost its end; empty if there is none."""
@@ -80,19 +84,28 @@ class FlushCounts:
         """Whether an earlier start has found that the others have lost what this process has."""
         return self._flushes == CONTRADICTED
 
+    @property
+    def may_blame_a_copy(self) -> bool:
+        """Whether starts were forbidden by a release that took the nodes of a copied cluster for its own."""
+        return self._flushes == FORGOTTEN and self._is_of_older_release
+
+    def lift_verdict(self, flushes: int) -> None:
+        """From the next `save` on, let a log with this many flushes start."""
+        self._flushes = flushes
+
     def mark(self, owner: int, flushes: int) -> None:
         """Write a higher own count, without a sync. It is only evidence, so an error stops nothing."""
         with self._writing, suppress(OSError):
             if owner != self.owner or flushes > self._flushes:
                 self.owner = owner
                 self._flushes = flushes
-                self._write(_record(owner, 0, flushes))
+                self._write(_record(owner, _OWN, flushes))
 
     def save(self, heard: dict[int, Heard]) -> None:
         """Make the own count and the peers' counts in `heard` durable. Raises OSError."""
         others = b"".join(_record(id_, *each) for id_, each in heard.items())
         with self._writing:
-            self._write(_record(self.owner, 0, self._flushes) + others)
+            self._write(_record(self.owner, _OWN, self._flushes) + others)
         file = self._file
         if file is not None and self._disk is not None:
             file.sync()
@@ -105,7 +118,7 @@ class FlushCounts:
         """Write the own count again and sync it, to measure the disk. The log's next flush will report any error."""
         with suppress(OSError):
             with self._writing:
-                self._write(_record(self.owner, 0, self._flushes))
+                self._write(_record(self.owner, _OWN, self._flushes))
             if (file := self._file) is not None:
                 file.sync()
 

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Literal, TypeAlias
 
-from msgspec.structs import replace
+from msgspec.structs import asdict, replace
 
 from trizone.cluster.configuration import PREFIX, with_values
 from trizone.cluster.settings import (
@@ -22,6 +22,7 @@ from trizone.cluster.settings import (
     StorageNodeSettings,
     format_settings,
 )
+from trizone.cluster.shown_settings import has_secret
 from trizone.errors import CommandError
 from trizone.operator_tools.launcher.access import Access
 from trizone.toolkit.local.data_directory import ClusterFile, DataDirectory, ProcessRecord
@@ -208,10 +209,10 @@ def write_settings(directory: DataDirectory, member: ProcessSpec) -> Path:
     path = directory.config / f"{member.name}.toml"
     head = f"# Written by `trizone up` at every start.\n# trizone {member.record.role} --config {path.name}\n"
     content = head.encode() + format_settings(member.settings)
-    secrets = (name for name in member.settings.__struct_fields__ if name.endswith("_secret_access_key"))
-    if any(getattr(member.settings, name) for name in secrets):
+    if has_secret(asdict(member.settings)):
+        if path.exists() and path.stat().st_mode & 0o077:
+            path.unlink()  # another account may have it open, or own it
         path.touch(0o600)
-        path.chmod(0o600)
     if not path.exists() or path.read_bytes() != content:  # a restart has to work on a full disk
         path.write_bytes(content)
     return path

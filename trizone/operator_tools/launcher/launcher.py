@@ -23,7 +23,7 @@ from collections.abc import Callable
 from dataclasses import replace
 from datetime import UTC, datetime
 
-from trizone.cluster.configuration import GATE_VARIABLE
+from trizone.cluster.configuration import GATE_VARIABLE, PREFIX
 from trizone.cluster.ids import cluster_id, zones_of
 from trizone.cluster.runtime.image import PLAIN, START_VARIABLE
 from trizone.cluster.runtime.random_source import SystemRandom
@@ -31,14 +31,16 @@ from trizone.cluster.runtime.tasks import Tasks
 from trizone.cluster.system.kernel import usable_cores
 from trizone.cluster.system.processes import raise_small_file_limit
 from trizone.errors import CommandError
-from trizone.operator_tools.launcher import seed
+from trizone.operator_tools.launcher import privacy, seed
 from trizone.operator_tools.launcher.access import access_of
 from trizone.operator_tools.launcher.composition import (
     REPLICATOR,
     ProcessSpec,
     RegionPlan,
+    auto_admin_names,
     compose,
     leaders_for,
+    node_names,
     ports_wanted,
     with_settings,
     write_settings,
@@ -49,7 +51,8 @@ from trizone.operator_tools.launcher.greeting import Started, announce_ready, gr
 from trizone.operator_tools.launcher.log_tail import LogTail, follow
 from trizone.operator_tools.launcher.node_faults import serve_node_faults
 from trizone.operator_tools.launcher.options import UpOptions, check_options
-from trizone.operator_tools.launcher.readiness import wait_until_ready, wait_until_served
+from trizone.operator_tools.launcher.readiness import wait_for_roll_call, wait_until_ready, wait_until_served
+from trizone.operator_tools.launcher.revival import revive
 from trizone.operator_tools.launcher.supervisor import Child, Command, on_signals
 from trizone.operator_tools.launcher.tls import make_certificates, with_certificates
 from trizone.toolkit.client.operator_access import FOLDER
@@ -67,6 +70,11 @@ REMOVED_CHECK_INTERVAL_S = 2.0
 """How often a start that is overdue looks for nodes that were removed from the cluster."""
 DUPLICATE_SIGNAL_S = 0.5
 """A second Ctrl-C after this time kills everything. An earlier one is a duplicate signal, as under make."""
+COPY_ADVICE = (
+    "If this directory was copied while its cluster ran, its nodes' logs are of different moments, and no disk is at "
+    "fault. Stop the original and copy it again, or run `trizone node recover NODE --accept-loss --unsafe --data DIR` "
+    "for each node that stops."
+)
 
 
 def up(options: UpOptions, on_ready: Callable[[], None]) -> int:
@@ -151,6 +159,8 @@ class Launcher:
         self._options = options
         self._host, self._port = holder.getsockname()
         self._log = directory.logs / "launcher.log"
+        # A copy of the directory has the same ids, and remembers the original's ports. This keeps the two apart.
+        self._launch_id = SystemRandom().bytes(8).hex()
 
         # Describe the processes.
         wanted = ports_wanted(cluster, options.routers)
@@ -184,6 +194,8 @@ class Launcher:
         if options.ephemeral:
             settings["ephemeral"] = "true"
         self._enforces_auth = settings.get("auth", self._access.auth) == "enforce"
+        has_auth = privacy.effective(settings, "auth", self._access.auth) != "off"
+        settings |= privacy.tokens(directory.path, settings, has_auth=has_auth, has_regions=regions is not None)
         self._console: ConsoleListener | None = None
         if options.console:
             host = self._host if options.container else ports.HOST  # published ports do not reach loopback
@@ -211,6 +223,8 @@ class Launcher:
         is_new = options.container and not os.path.exists(directory.path / "nodes")
         self._gate = seed.EndpointGate() if self._seed or options.stack or is_new else None
         self._preparation_error = ""  # why the stack or the seed could not be loaded
+        self._was_interrupted = (directory.path / "run.json").exists()
+        self._prepare_folders(cluster, is_private=has_auth)
         self._children = {member.name: self._child(member) for member in self._members}
         if self._console is not None:
             self._children["console"] = self._console_child(self._console)
@@ -243,6 +257,20 @@ class Launcher:
             self._dax_endpoint,
         )
 
+    def _prepare_folders(self, cluster: ClusterFile, *, is_private: bool) -> None:
+        """Close the folders to other accounts if they are to be private, and repair what a copy has done to them."""
+        path = self._directory.path
+        admins = [path / name for name in auto_admin_names(cluster.auto_admins)]
+        if is_private:
+            # The host's users exchange files with a container through the archive's buckets.
+            archive = [] if self._options.container else [path / "archive"]
+            folders = [self._directory.config, self._directory.logs, path / "nodes", *admins, *archive]
+            for folder in privacy.close_folders(folders):
+                self._report(f"{folder} stays open to other accounts, since this user cannot change its mode.")
+        with contextlib.suppress(OSError):  # each node reports its own disk
+            if revived := revive([path / "nodes" / name for name in node_names(cluster)], admins):
+                self._report(f"Checking {', '.join(revived)} again, which an older release has disabled.")
+
     def _add_cache(self, cluster: ClusterFile, own_ports: dict[str, int], settings: dict[str, str]) -> None:
         """Add the cache for DAX clients to the members."""
         from trizone.operator_tools.launcher.cache import cache_credentials, cache_member
@@ -267,7 +295,7 @@ class Launcher:
         """Write a member's settings file, and return its supervisor. The process inherits the directory's lock."""
         settings = write_settings(self._directory, member)
         inherit = [self._directory.lock_descriptor]
-        environment = {"PYTHONPATH": import_path()}
+        environment = {"PYTHONPATH": import_path(), f"{PREFIX}LAUNCH_ID": self._launch_id}
         environment |= self._secrets.get(member.record.role, {})
         if self._options.container:
             environment[START_VARIABLE] = os.environ.get(START_VARIABLE, PLAIN)
@@ -355,7 +383,8 @@ class Launcher:
             self._write_log("info", "stopped")
         failures = [f"{name}: {child.failure}" for name, child in self._children.items() if child.failure]
         if self._too_many_unfit():
-            failures += [f"{name}: {child.unfit}" for name, child in self._children.items() if child.unfit]
+            advice = f"\n{COPY_ADVICE}" if self._was_interrupted else ""
+            failures += [f"{name}: {child.unfit}{advice}" for name, child in self._children.items() if child.unfit]
         if failures:
             raise CommandError(failures[0])
         if self._preparation_error:
@@ -389,13 +418,13 @@ class Launcher:
     async def _start_up(self) -> None:
         """Wait for the processes, load the stack and the seed, and set `is_ready`, unless the run is stopped before."""
         waiting = list(self._run.processes)  # `wait_until_ready` removes each process that becomes ready
-        ready = asyncio.create_task(wait_until_ready(tuple(waiting), waiting, self._is_unfit))
+        ready = asyncio.create_task(self._wait_until_ready(waiting))
         stop = asyncio.create_task(self._stop.wait())
         removal_check = Tasks().restarting("removed_nodes", lambda: self._stop_removed_nodes(waiting))
         try:
             while not ready.done() and not stop.done():
                 done, _ = await asyncio.wait((ready, stop), timeout=SLOW_START_S, return_when=asyncio.FIRST_COMPLETED)
-                if not done:
+                if not done and waiting:
                     names = ", ".join(process.name for process in waiting)
                     self._report(f"Still waiting for {names}; their logs are in {self._directory.logs}.")
         finally:
@@ -410,6 +439,11 @@ class Launcher:
             await asyncio.gather(*done)
         if not self._stop.is_set():
             self.is_ready.set()
+
+    async def _wait_until_ready(self, waiting: list[ProcessRecord]) -> None:
+        await wait_until_ready(tuple(waiting), waiting, self._is_unfit)
+        if self._was_interrupted:  # it may be the copy of a running cluster, whose nodes are about to stop
+            await wait_for_roll_call(self._run.processes, self._is_unfit)
 
     async def _prepare_and_open(self, gate: seed.EndpointGate) -> None:
         """Deploy the stack and load the seed through a router's own address, then open the endpoint to clients.

@@ -6,11 +6,14 @@ import asyncio
 import re
 import ssl
 from collections.abc import Callable, Sequence
+from contextlib import suppress
 
 from trizone.toolkit.local.data_directory import ProcessRecord
 
 PAUSE_S = 0.03
 TIMEOUT_S = 1.0
+ROLL_CALL_TIMEOUT_S = 10.0
+_CONFIRMED = b"\ntrizone_storagenode_replicas_in_roll_call 0"
 _AUTO_ADMIN = re.compile(rb"^trizone_autoadmin_(nodes_live|leads|leader_known) (\d+)", re.MULTILINE)
 
 
@@ -75,6 +78,17 @@ async def wait_until_ready(
         waiting[:] = [process for process, done in zip(waiting, ready, strict=True) if not done]
         if waiting:
             await asyncio.sleep(PAUSE_S)
+
+
+async def wait_for_roll_call(processes: Sequence[ProcessRecord], is_unfit: Callable[[str], bool]) -> None:
+    """Wait until each storage node's peers have confirmed its log, or it has stopped, for a limited time."""
+    with suppress(TimeoutError):
+        async with asyncio.timeout(ROLL_CALL_TIMEOUT_S):
+            for node in (each for each in processes if each.role == "storagenode"):
+                while not is_unfit(node.name):
+                    if _CONFIRMED in (await http_get(node.metrics, "/metrics") or b""):
+                        break
+                    await asyncio.sleep(PAUSE_S)
 
 
 async def wait_until_served(endpoint: str) -> None:
