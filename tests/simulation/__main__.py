@@ -18,6 +18,7 @@ from pathlib import Path
 
 from tests.simulation.harness.seeds import for_seed
 from tests.simulation.harness.trace import Trace
+from tests.simulation.identity.scenario import draw_identity, run_identity
 from tests.simulation.reach.handlers import entered_in, node_handlers, record_to, report
 from tests.simulation.scenarios.backups import BackupsPlan, run_backups
 from tests.simulation.scenarios.clocks import draw_clocks, run_clocks
@@ -52,6 +53,7 @@ SCENARIOS = {
     "lazy": (draw_lazy, run_lazy),
     "clocks": (draw_clocks, run_clocks),
     "swarm": (draw_swarm, run_swarm),
+    "identity": (draw_identity, run_identity),
     "sick": (draw_sick, run_sick),
 }
 """For each, the plan of a seed and the function that runs it."""
@@ -66,7 +68,7 @@ def main() -> int:
         choices=tuple(SCENARIOS),
         default="storm",
         help="one cluster, several, a strong table, many splits, overload, triggers, backups, loads, keys, vectors, "
-        "size, lazy partitions, wrong clocks, short storms that aim at recovery, or sick nodes",
+        "size, lazy partitions, wrong clocks, short storms that aim at recovery, clones and moves, or sick nodes",
     )
     parser.add_argument("--first", type=int, default=1, help="the first seed")
     parser.add_argument("--count", type=int, default=20, help="how many seeds")

@@ -1,0 +1,1 @@
+"""Moved addresses, cloned nodes, copied clusters and lost catalogs, in virtual time."""
