@@ -41,7 +41,7 @@ from trizone.storagenode.state.writes.unwritten_answers import UnwrittenAnswers
 from trizone.storagenode.storage.store import WriteBatch
 
 WRONG_ANSWER: Final = "is not linearizable|adds were acknowledged|never committed"
-LOST_ENTRY: Final = f"was applied before|differs from what was agreed|{WRONG_ANSWER}"
+LOST_ENTRY: Final = f"have lost acknowledged writes|was applied before|differs from what was agreed|{WRONG_ANSWER}"
 FORGOTTEN_VOTE: Final = "and starts in epoch|is led twice"
 FORGOTTEN_OPERATION: Final = f"remember different operations|{WRONG_ANSWER}"
 UNEQUAL_REPLICAS: Final = r"differ at|says otherwise|partition \d+: applied"

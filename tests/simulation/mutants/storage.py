@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
-from contextlib import closing
+from collections.abc import Iterator
 from dataclasses import replace
 from typing import Any, Final
 
@@ -35,7 +34,6 @@ from trizone.storagenode.state.commands import codec as commands
 from trizone.storagenode.state.commands.indexes import encode_touch
 from trizone.storagenode.state.in_flight import InFlight
 from trizone.storagenode.state.index_rows import IndexRows
-from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.checkpoints import record
 from trizone.storagenode.storage.checkpoints.keeping import Checkpoints
 from trizone.storagenode.storage.lmdb_restoration import LmdbRestoration
@@ -72,19 +70,6 @@ def count_the_tail_before_it_is_synced() -> Iterator[None]:
 # --- snapshots ---
 
 
-def _after_placing(change: Callable[[LmdbStore], None]) -> Any:
-    """Change a store that was made from a snapshot, as if the snapshot had been like that."""
-
-    def make(place: Any) -> Any:
-        def placed(self: LmdbRestoration, into: LmdbStore) -> None:
-            place(self, into)
-            change(into)
-
-        return placed
-
-    return wrapped(LmdbRestoration, "swap", make)
-
-
 @mutant(
     FORGOTTEN_OPERATION,
     {**LOSSES, "power loss": 4.0, "isolate": 2.0, "stopped process": 2.0, "slow network": 4.0, "hand over": 3.0},
@@ -93,16 +78,17 @@ def _after_placing(change: Callable[[LmdbStore], None]) -> Any:
 )
 def operation_ids_left_out_of_a_snapshot() -> Iterator[None]:
     """Whoever starts from a snapshot does what was done before once more."""
+    restored_at: dict[LmdbStore, int] = {}
+    swap, read = LmdbRestoration.swap, LmdbStore.operation_ids
 
-    def forget(store: LmdbStore) -> None:
-        end = layout.prefix_end(layout.OPERATION_IDS)
-        with closing(store.rows(layout.OPERATION_IDS, end)) as rows:
-            keys = [key for key, _ in rows]
-        with store._on_disk()._lmdb.begin(write=True) as writing:
-            for key in keys:
-                writing.delete(key)
+    def noting(self: LmdbRestoration, into: LmdbStore) -> None:
+        swap(self, into)
+        restored_at[into] = into.applied().position
 
-    with _after_placing(forget):
+    def later_ids(self: LmdbStore, first_position: int = 0) -> Any:
+        return read(self, max(first_position, restored_at.get(self, -1) + 1))
+
+    with replaced(LmdbRestoration, "swap", noting), replaced(LmdbStore, "operation_ids", later_ids):
         yield
 
 
