@@ -90,11 +90,14 @@ def test_shell_blocks_are_valid():
 
 
 @pytest.mark.slow
-def test_test_commands_select_tests():
+def test_test_commands_select_tests(tmp_path):
     selections = [recipe for recipe in recipes() if recipe[0] == "tools/test" and "-k" in recipe]
     selections += [[sys.executable, "-m", "pytest", *arguments] for arguments, _ in documented("pytest")]
-    for command in selections:
-        listed = subprocess.run([*command, "--collect-only"], cwd=ROOT, capture_output=True, text=True)
+    (tmp_path / "test_project.py").write_text("def test_it(): pass")
+    (tmp_path / "baseline.json").write_text('{"findings": []}')
+    for command in dict.fromkeys(map(tuple, selections)):
+        project = tmp_path if any(word.startswith("--trizone") for word in command) else ROOT
+        listed = subprocess.run([*command, "--collect-only"], cwd=project, capture_output=True, text=True)
         assert listed.returncode == 0, (command, listed.stderr)
 
 
