@@ -117,7 +117,7 @@ def test_some_wrong_requests(client: Client, http: Http, victim: str, service: s
     still_serves(client, victim)
 
 
-@pytest.mark.slow
+@pytest.mark.extended_once
 @pytest.mark.parametrize(("service", "operation"), OPERATIONS)
 def test_all_wrong_requests(client: Client, http: Http, victim: str, service: str, operation: str) -> None:
     assert send_all(client, http, requests_for(service, operation, victim)) == []

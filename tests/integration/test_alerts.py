@@ -67,7 +67,7 @@ def test_prometheus_accepts_the_configuration(name: str) -> None:
 
 
 @needs_promtool
-@pytest.mark.slow
+@pytest.mark.extended_once
 @pytest.mark.parametrize("rule", [rule for group in GROUPS for rule in group["rules"]], ids=itemgetter("alert"))
 def test_an_alert_that_never_or_always_fires_is_found(rule, tmp_path):
     for expression in ("vector(1) > 2", "vector(1)"):

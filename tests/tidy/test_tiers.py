@@ -1,5 +1,6 @@
 """A tier runs all its stages, keeps its budget and resumes, and its summary hides no failure and no skipped test."""
 
+import json
 import subprocess
 import sys
 import time
@@ -191,3 +192,12 @@ def test_a_new_test_that_fails_once_fails_its_tier_and_a_round_keeps_its_limit(t
     status, output = run_tier("new", "-p", "tests.tiers.plugin", "--stop-after=1e-9")
     assert status == 1
     assert "\n  tools/test only test_sample.py::test_once\nFAILED: 2 skipped, 1 passed, 1 failed" in output
+
+
+@pytest.mark.extended
+def test_only_the_first_case_of_a_function_that_is_extended_once_is_not_slow(sample, tmp_path):
+    marks = ("extended_once", "parametrize('a', 'xy')", "parametrize('b', 'xy')")
+    source = ["import pytest", *(f"@pytest.mark.{mark}" for mark in marks), "def test_it(a, b): pass"]
+    (tmp_path / "test_sample.py").write_text("\n".join(source))
+    subprocess.run([*sample, "--collect-only", "--catalog=catalog.json"], check=True)
+    assert [tier for _, tier in json.loads((tmp_path / "catalog.json").read_text())] == ["extended", *["slow"] * 3]

@@ -31,7 +31,8 @@ EXPENSIVE_STANDARD_TESTS = {
 }
 BUDGETS = {
     "standard": Budget(total_s=400, test_s=8, exceptions=EXPENSIVE_STANDARD_TESTS),
-    "extended": Budget(total_s=900, test_s=45, exceptions={"tests/integration/console/test_pages.py": 75}),
+    # It also has each mutant's short run, the last release's tests, and one case of each cheap function.
+    "extended": Budget(total_s=1200, test_s=45, exceptions={"tests/integration/console/test_pages.py": 75}),
 }
 
 

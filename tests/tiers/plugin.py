@@ -34,6 +34,12 @@ def pytest_configure(config):
             config.pluginmanager.register(Recorder(path))
 
 
+def pytest_itemcollected(item):
+    if item.get_closest_marker("extended_once"):
+        is_further_case = hasattr(item, "callspec") and any(item.callspec.indices.values())
+        item.add_marker("slow" if is_further_case else "extended")
+
+
 @pytest.hookimpl(trylast=True)
 def pytest_collection_modifyitems(config, items):
     if config.option.catalog:

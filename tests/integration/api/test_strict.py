@@ -97,7 +97,7 @@ def test_a_bulk_put_without_a_token_or_key(cluster, strict, token, encryption, t
     assert not answer.error or answer.message.endswith(text)
 
 
-@pytest.mark.slow
+@pytest.mark.extended_once
 @both_positions(StrictRule.SEVERAL_REPLICAS, StrictRule.REPLICA_WITHOUT_AUTO_SCALING)
 def test_new_replicas(strict):
     with Cluster(other_regions=OTHER_REGIONS, strict=strict) as cluster:

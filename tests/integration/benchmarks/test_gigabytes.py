@@ -77,7 +77,7 @@ def test_only_ratios_of_measured_figures_are_judged():
     ]
 
 
-@pytest.mark.slow
+@pytest.mark.extended
 async def test_the_check_finds_an_older_value_and_a_missing_item(trizone, monkeypatch):
     items = Items(f"items-{uuid.uuid4()}", 60)
     prepare(trizone, items.table)

@@ -50,7 +50,7 @@ async def test_every_workload_is_measured(
     assert all(float(row[19:29].replace(",", "")) > 0 for row in rows), "requests a second"
 
 
-@pytest.mark.slow
+@pytest.mark.extended_once
 @pytest.mark.parametrize("workloads", [EXPRESSIONS, TRANSACTIONS, COMPARISON])
 async def test_other_workloads_are_measured(
     workloads: dict[str, Any], trizone: str, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
@@ -180,7 +180,7 @@ def test_an_ephemeral_cluster_takes_puts_with_two_indexes(monkeypatch: pytest.Mo
     assert all(found["ours"][0] > 0 for found in results.rounds.values())
 
 
-@pytest.mark.slow
+@pytest.mark.extended_once
 @pytest.mark.parametrize("name", TABLE_WORKLOADS)
 def test_workloads_with_their_own_table_succeed(name: str, trizone: str, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(requests, "ITEMS", 20)

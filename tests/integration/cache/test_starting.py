@@ -148,7 +148,7 @@ def test_a_wrong_value_is_blamed_on_its_flag(capsys, flag, value, expected):
     assert f"{flag}: '{value}' is wrong: expected {expected}" in capsys.readouterr().err
 
 
-@pytest.mark.slow
+@pytest.mark.extended
 def test_a_busy_port_names_the_flag():
     with socket.create_server(("127.0.0.1", 0)) as busy:
         address = f"127.0.0.1:{busy.getsockname()[1]}"

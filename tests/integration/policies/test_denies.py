@@ -83,7 +83,7 @@ def test_a_table_of_another_region_is_restored_by_its_own_tags(regions, monkeypa
         regions.call([only_here], "RestoreTableToPointInTime", body | {"RestoreDateTime": 1})
 
 
-@pytest.mark.slow
+@pytest.mark.extended
 def test_a_stack_adds_no_replica_in_a_denied_region(regions):
     body = {"StackName": "wide", "TemplateBody": stacks.template(Orders=stacks.global_table(WEST, TableName="wide"))}
     regions.call([ALL, deny("*", f"{THERE}*")], "cloudformation:CreateStack", body)

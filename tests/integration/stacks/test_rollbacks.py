@@ -215,7 +215,7 @@ def test_an_update_that_fails_at_each_step_changes_only_what_it_names_and_loses_
     assert delivered(stack, cluster) == {*keys, "later"}
 
 
-@pytest.mark.slow
+@pytest.mark.extended_once
 @pytest.mark.parametrize(
     ("orders", "audit"),
     [
@@ -344,7 +344,6 @@ def test_a_replaced_mapping_that_cannot_deliver_may_be_deleted_by_hand(stack, cl
     assert stack.deploy(Orders=table(**STREAM), Audit=changed) == "unchanged"
 
 
-@pytest.mark.slow
 def test_a_missing_permission_is_found_before_anything_that_cannot_be_undone(monkeypatch):
     def client(service="dynamodb"):
         keys = {"aws_access_key_id": "app", "aws_secret_access_key": "secret"}
@@ -363,7 +362,6 @@ def test_a_missing_permission_is_found_before_anything_that_cannot_be_undone(mon
         assert stack.deploy(Orders=table(**STREAM), Audit=mapping()) == "UPDATE_COMPLETE"
 
 
-@pytest.mark.slow
 def test_a_rollback_keeps_what_was_set_outside_the_stack(stack, cluster, refuse):
     stack.deploy(Orders=table(**units(2, 2)))
     name, arn, client = {"TableName": stack.physical()}, stack.table()["TableArn"], stack.dynamodb

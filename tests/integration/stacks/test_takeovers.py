@@ -76,7 +76,6 @@ def test_a_child_deploys_after_its_parent_unless_strict(request, tmp_path, stric
     assert any("takes over DbOrders, DbAudit, the export" in each for each in child.warnings) != strict
 
 
-@pytest.mark.slow
 def test_nothing_is_taken_over_with_auth(tmp_path):
     with Cluster(credentials=("any", "any")) as cluster:
         family = Family(cluster, tmp_path)
@@ -95,7 +94,6 @@ def test_the_parent_neither_changes_nor_deletes_what_was_taken_over(family, is_r
     assert (family.child.delete(), family.child.tables()) == ("DELETE_COMPLETE", [])
 
 
-@pytest.mark.slow
 def test_auto_scaling_moves_with_its_table(cluster, tmp_path):
     family = Family(cluster, tmp_path, STREAM | units(2, 2), Target=target(), Policy=scaling_policy())
     assert family.deploy_child() == "CREATE_COMPLETE"
@@ -103,14 +101,12 @@ def test_auto_scaling_moves_with_its_table(cluster, tmp_path):
     assert family.deploy_child() == "unchanged"
 
 
-@pytest.mark.slow
 def test_a_mapping_moves_without_its_table(family):
     assert family.child.deploy(Audit=mapping(EventSourceArn=family.first.outputs["Watched"])) == "CREATE_COMPLETE"
     again = family.deploy_parent()
     assert (again.tables, list(again.skipped), family.contents()) == (family.first.tables, ["DbAudit"], ([ITEM], 2))
 
 
-@pytest.mark.slow
 def test_an_export_moves_unless_another_stack_imports_another_value(family, cluster):
     sections = {"Outputs": {"Other": {"Value": "other", "Export": {"Name": family.table}}}}
     importer = StackDriver(cluster)
@@ -120,7 +116,6 @@ def test_an_export_moves_unless_another_stack_imports_another_value(family, clus
     assert (family.child.deploy(sections, Own=table()), family.deploy_parent().changed) == ("CREATE_COMPLETE", False)
 
 
-@pytest.mark.slow
 def test_the_parent_follows_a_stream_that_the_takeover_replaced_and_keeps_its_waiting_records(family, cluster):
     waiting = family.parent.physical("DbAudit")
     orders = table(TableName=family.table, StreamSpecification={"StreamViewType": "NEW_IMAGE"})
@@ -133,7 +128,7 @@ def test_the_parent_follows_a_stream_that_the_takeover_replaced_and_keeps_its_wa
         assert describe(UUID=waiting)["EventSourceArn"] == family.first.outputs["Watched"]
 
 
-@pytest.mark.slow
+@pytest.mark.extended_once
 @pytest.mark.parametrize("policy", ["Delete", "Retain"])
 def test_a_takeover_warns_if_it_ends_the_retention_of_a_table(stack, cluster, tmp_path, policy):
     parent = template(Db=nested("child.json") | {"DeletionPolicy": "Retain"})
@@ -151,7 +146,6 @@ def test_create_table_and_a_third_stack_are_refused(family, cluster):
     assert StackDriver(cluster).deploy(**family.resources) == "ROLLBACK_COMPLETE"
 
 
-@pytest.mark.slow
 def test_the_parents_own_resource_is_not_taken_over(family):
     assert family.deploy_child(Watch=mapping(FunctionName="watch")) == "ROLLBACK_COMPLETE"
     assert family.parent.physical("Watch") in family.child.reason
@@ -169,7 +163,7 @@ def test_after_a_failure_the_parent_keeps_everything(family, refuse, key, cause)
     assert [size for _, size in family.child.mappings()] == [100, 100]
 
 
-@pytest.mark.slow
+@pytest.mark.extended_once
 @pytest.mark.parametrize("has_parent_forgotten", [False, True])
 def test_the_next_deployment_finishes_an_interrupted_takeover(family, monkeypatch, has_parent_forgotten):
     take_over = StackOperation.take_over
@@ -186,7 +180,6 @@ def test_the_next_deployment_finishes_an_interrupted_takeover(family, monkeypatc
     assert (family.parent.delete(), family.contents()) == ("DELETE_COMPLETE", ([ITEM], 1))
 
 
-@pytest.mark.slow
 def test_a_takeover_fails_if_the_parent_is_deleted_meanwhile(family, monkeypatch):
     take_over = StackOperation.take_over
 

@@ -368,7 +368,6 @@ def test_a_partial_response_repeats_from_the_failed_record(server, client, table
     assert trigger.calls() == ["abc", "c"]
 
 
-@pytest.mark.slow
 def test_old_records_are_dropped(server, client, table, monkeypatch):
     monkeypatch.setattr(options, "RECORD_AGE_MIN_S", 1)
     trigger = Trigger(server, client, table, raising_on("a"), MaximumRecordAgeInSeconds=1)
@@ -384,7 +383,6 @@ def test_parallel_calls_overlap(server, client, table):
     assert (len(trigger.calls()), sorted(server.keys(trigger.name))) == (2, sorted(names))
 
 
-@pytest.mark.slow
 def test_a_tumbling_window_passes_its_state_to_a_last_call(server, client, table):
     def function(event):
         return {"state": {"count": event["state"].get("count", 0) + len(event["Records"])}}

@@ -92,7 +92,7 @@ async def test_what_was_open_before_a_call_holds_it_up_only_for_a_reply(tmp_path
     assert ["counts as a success" in line for line in run.lines] == [True]
 
 
-@pytest.mark.slow
+@pytest.mark.extended_once
 @pytest.mark.parametrize("kind", ["interval", "chain", "connect", "unanswered"])
 async def test_only_the_first_call_waits_for_what_each_call_leaves_open(tmp_path, kind):
     async with handler_in(tmp_path, {"app.js": KEEPING + PLAIN["app.js"]}, timeout_s=2.0) as run:

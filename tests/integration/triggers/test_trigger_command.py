@@ -213,7 +213,6 @@ def test_a_second_command_takes_over_a_mapping_of_the_api(trizone_cluster, trizo
             second.line_with("| got 1")
 
 
-@pytest.mark.slow
 def test_the_handler_gets_the_key_that_the_cluster_needs(capsys, monkeypatch):
     with Cluster(credentials=("admin", "secret")) as cluster:
         create(client := cluster.client())

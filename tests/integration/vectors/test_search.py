@@ -115,7 +115,7 @@ def test_a_search_is_in_the_request_feed_and_uses_no_units(cluster, client, capl
     assert "usage is unknown" not in caplog.text
 
 
-@pytest.mark.slow
+@pytest.mark.extended
 def test_a_locked_table_refuses_searches_as_it_does_scans(tmp_path):
     file = ["--file", str(tmp_path / "keys")]
     assert main(["key", "create", *file]) == main(["key", "create", "mine", *file]) == 0

@@ -78,7 +78,7 @@ def test_csv_with_too_many_cells_or_lines_is_refused():
     assert "more lines than" in read('id\n"' + "\n" * 500_000 + '"', "CSV")[2]
 
 
-@pytest.mark.slow
+@pytest.mark.extended_once
 @pytest.mark.parametrize("form", [JSON, "ION", "binary"])
 @pytest.mark.parametrize(
     "value",

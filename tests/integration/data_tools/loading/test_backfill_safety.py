@@ -306,7 +306,7 @@ def test_a_full_disk_and_kills_lose_no_old_value(cluster, client, undo):
     assert (undo(table), items(client, table)) == (0, prices(400))
 
 
-@pytest.mark.slow
+@pytest.mark.extended_once
 @pytest.mark.parametrize("is_legacy", [False, True])
 def test_an_eventual_global_table_gets_a_warning(capsys, is_legacy):
     stream = {"StreamSpecification": {"StreamEnabled": True, "StreamViewType": "NEW_AND_OLD_IMAGES"}}

@@ -48,7 +48,7 @@ def test_a_copy_resumes_after_its_credentials_expire(sides, options):
     assert not list(Path().iterdir())
 
 
-@pytest.mark.slow
+@pytest.mark.extended_once
 @pytest.mark.parametrize("command", ["copy", "backfill"])
 def test_renewed_credentials_of_a_profile_are_picked_up(sides, command):
     def sign_in(token):
@@ -82,7 +82,6 @@ def test_ten_failures_in_a_row_of_either_side_are_retried(sides):
     assert sides.destination.items() == orders(25)
 
 
-@pytest.mark.slow
 def test_a_longer_outage_of_the_destination_loses_no_page(sides):
     sides.source.create("orders", orders(35))
     sides.destination.before["BatchWriteItem"] = on_calls(range(2, 99), OUTAGE)
@@ -105,7 +104,7 @@ def test_a_damaged_page_is_read_again(sides):
 
 @pytest.mark.parametrize("operation", ["CreateTable", "UpdateTable", "UpdateTimeToLive"])
 @pytest.mark.parametrize("ends_the_run", [False, True])
-@pytest.mark.slow
+@pytest.mark.extended_once
 def test_the_response_to_a_change_of_the_table_may_be_lost(sides, operation, ends_the_run):
     sides.source.create("orders", orders(5), **INDEXED)
     lifetime = {"Enabled": True, "AttributeName": "ends"}
@@ -140,7 +139,6 @@ def test_a_killed_copy_resumes(sides):
     assert (sides.destination.items(), index_states(sides.destination)) == (orders(45), {"owners": "ACTIVE"})
 
 
-@pytest.mark.slow
 def test_finished_tables_are_not_copied_again(sides):
     sides.source.create("first", orders(2))
     sides.source.create("second", orders(2))
@@ -152,7 +150,7 @@ def test_finished_tables_are_not_copied_again(sides):
 
 
 @pytest.mark.parametrize(("options", "newer"), [([], 35), (["--append"], 20)])
-@pytest.mark.slow
+@pytest.mark.extended_once
 def test_a_resumed_copy_replaces_newer_items_only_with_append(sides, options, newer):
     stop_after_two_pages(sides)
     for item in orders(35, "7"):
@@ -185,7 +183,7 @@ def test_a_recreated_destination_keeps_its_items(sides):
 
 
 @pytest.mark.parametrize("change", ["delete", "recreate"])
-@pytest.mark.slow
+@pytest.mark.extended_once
 def test_a_destination_that_lost_its_items_gets_all_of_them(sides, change):
     stop_after_two_pages(sides)
     getattr(sides.destination, change)()
@@ -194,7 +192,6 @@ def test_a_destination_that_lost_its_items_gets_all_of_them(sides, change):
     assert sides.destination.items() == orders(35)
 
 
-@pytest.mark.slow
 def test_a_source_that_is_recreated_during_the_copy_ends_it(sides):
     sides.source.create("orders", orders(25))
     sides.source.before["Scan"] = on_calls([2], lambda: sides.source.recreate(orders(25, "7")))
@@ -202,7 +199,6 @@ def test_a_source_that_is_recreated_during_the_copy_ends_it(sides):
     assert "was recreated during the copy" in sides.err
 
 
-@pytest.mark.slow
 def test_a_destination_that_is_recreated_during_the_copy_is_left_alone(sides):
     def recreate():
         eventually(lambda: len(sides.destination.items()) == 10)
@@ -215,14 +211,12 @@ def test_a_destination_that_is_recreated_during_the_copy_is_left_alone(sides):
     assert sides.destination.items() == orders(25, "7")
 
 
-@pytest.mark.slow
 def test_a_restart_still_adds_the_indexes(sides):
     stop_after_two_pages(sides, **INDEXED)
     assert sides.copy("--restart", "--append") == 0
     assert (sides.source.count("Scan"), index_states(sides.destination)) == (4, {"owners": "ACTIVE"})
 
 
-@pytest.mark.slow
 def test_a_checkpoint_that_does_not_fit_is_refused(sides):
     named = ("--checkpoint", "saved.json")
     checkpoint = stop_after_two_pages(sides, *named)
@@ -245,7 +239,6 @@ def test_a_checkpoint_that_does_not_fit_is_refused(sides):
     assert sides.copy(*named, "--restart", "--append") == 0
 
 
-@pytest.mark.slow
 def test_only_a_named_checkpoint_must_be_writable(sides, monkeypatch):
     def fill_disk(*_):
         raise OSError(errno.ENOSPC, "No space left on device")
@@ -291,7 +284,6 @@ def test_append_completes_an_unfinished_copy_without_its_checkpoint(sides):
     assert sides.destination.client.call("DescribeTimeToLive", TableName="orders")["TimeToLiveDescription"] == lifetime
 
 
-@pytest.mark.slow
 def test_an_unfinished_copy_of_another_source_keeps_its_schema(sides):
     stop_after_two_pages(sides, **INDEXED).unlink()
     sides.source.create("other", orders(2), **INDEXED)
@@ -300,7 +292,7 @@ def test_an_unfinished_copy_of_another_source_keeps_its_schema(sides):
     assert index_states(sides.destination) == {}
 
 
-@pytest.mark.slow
+@pytest.mark.extended_once
 @pytest.mark.parametrize("options", [[], ["--checkpoint", "saved.json"]])
 def test_swapped_sides_get_no_advice_to_append(sides, options):
     checkpoint = stop_after_two_pages(sides, *options, **INDEXED)
@@ -314,7 +306,7 @@ def test_swapped_sides_get_no_advice_to_append(sides, options):
         checkpoint.unlink(missing_ok=True)
 
 
-@pytest.mark.slow
+@pytest.mark.extended_once
 @pytest.mark.parametrize("refused", ["", "CreateTable", "ListTagsOfResource", "UntagResource"])
 def test_a_copy_needs_neither_room_nor_permission_for_its_tag(sides, refused):
     tags = [{"Key": f"{each:02}", "Value": ""} for each in range(1 if refused else 50)]

@@ -45,7 +45,6 @@ def test_items_that_predate_an_index_stay_in_the_table_and_out_of_the_index(side
     assert (sides.copy("--append"), sides.err) == (0, "")
 
 
-@pytest.mark.slow
 def test_an_existing_table_names_the_items_that_its_index_refuses(sides):
     items = create_with_violations(sides)
     sides.destination.create(**INDEXED)
@@ -99,7 +98,6 @@ def test_the_largest_items_are_copied(sides):
     assert sides.destination.items() == items
 
 
-@pytest.mark.slow
 def test_deep_and_empty_values_are_copied(sides):
     deep = {"S": ""}
     for level in range(31):
@@ -111,7 +109,6 @@ def test_deep_and_empty_values_are_copied(sides):
     assert sides.destination.items() == items
 
 
-@pytest.mark.slow
 def test_ceilings_follow_the_items_so_that_they_do_not_throttle_them(sides):
     ceilings = {"OnDemandThroughput": {"MaxReadRequestUnits": 2, "MaxWriteRequestUnits": 1}}
     indexed = INDEXED | {"GlobalSecondaryIndexes": [index("owners", "owner") | ceilings]}
@@ -126,7 +123,6 @@ def test_ceilings_follow_the_items_so_that_they_do_not_throttle_them(sides):
     assert table["TableClassSummary"]["TableClass"] == "STANDARD_INFREQUENT_ACCESS"
 
 
-@pytest.mark.slow
 def test_expired_items_are_copied_and_counted(sides):
     ends = [int(time.time()) - 86_400, int(time.time()) + 86_400, 1]  # DynamoDB ignores a time as old as the last
     sides.source.create("orders", [item | {"ends": {"N": str(end)}} for item, end in zip(orders(3), ends, strict=True)])
@@ -160,7 +156,7 @@ def test_settings_that_a_new_table_does_not_get_are_named(sides, command):
 
 
 @pytest.mark.parametrize(("table_units", "index_units"), [(5, 5), (0, 0)])
-@pytest.mark.slow
+@pytest.mark.extended_once
 def test_a_source_that_is_being_updated_is_copied_as_it_will_be(sides, table_units, index_units):
     def units(count):
         return {"ProvisionedThroughput": {"ReadCapacityUnits": count, "WriteCapacityUnits": count}}
@@ -182,7 +178,6 @@ def test_a_source_that_is_being_updated_is_copied_as_it_will_be(sides, table_uni
     assert (copied["IndexName"], copied["ProvisionedThroughput"]["ReadCapacityUnits"]) == ("owners", index_units)
 
 
-@pytest.mark.slow
 def test_a_source_that_is_being_created_is_awaited(sides):
     def show_creating(response):
         if sides.source.count("DescribeTable") == 1:
@@ -195,7 +190,7 @@ def test_a_source_that_is_being_created_is_awaited(sides):
 
 
 @pytest.mark.parametrize(("status", "code"), [("DELETING", 0), ("INACCESSIBLE_ENCRYPTION_CREDENTIALS", 1)])
-@pytest.mark.slow
+@pytest.mark.extended_once
 def test_a_table_that_cannot_be_read_does_not_stop_the_others(sides, status, code):
     def show_status(response):
         if response["Table"]["TableName"] == "gone":
@@ -210,7 +205,6 @@ def test_a_table_that_cannot_be_read_does_not_stop_the_others(sides, status, cod
     assert sides.destination.names() == ["orders"]
 
 
-@pytest.mark.slow
 def test_an_arn_of_another_account_names_the_source(sides):
     def take_arn(request):
         request["TableName"] = "other" if ":2222" in request["TableName"] else "orders"
@@ -226,7 +220,6 @@ def test_an_arn_of_another_account_names_the_source(sides):
     assert sides.source.count("Scan") == 1
 
 
-@pytest.mark.slow
 def test_a_copy_that_loses_the_permission_to_add_its_indexes_does_so_later(sides):
     sides.source.create("orders", orders(2), **INDEXED)
     sides.destination.before["UpdateTable"] = on_calls([2], Refusal("AccessDeniedException"))  # the first only asks

@@ -92,7 +92,6 @@ def test_a_copy_names_both_sides_first_even_if_it_is_refused(sides):
     assert sides.out == f"Copying from {sides.source.url} to {sides.destination.url}.\n"
 
 
-@pytest.mark.slow
 async def test_the_consoles_import_does_not_write_to_aws(sides, tmp_path):
     sides.destination.health_headers = AWS_HEADERS
     (tmp_path / "rows.csv").write_text("id\n1\n")

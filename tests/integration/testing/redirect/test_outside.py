@@ -72,7 +72,7 @@ def test_a_pytest_that_a_test_starts_gets_no_options(tmp_path):
     assert "Trizone served 1 request.\n1 passed" in output, output
 
 
-@pytest.mark.slow
+@pytest.mark.extended_once
 @pytest.mark.parametrize(("options", "key"), [((), "private"), (("--ci",), "any")])
 def test_a_run_for_ci_hides_keys_from_the_whole_command(tmp_path, options, key):
     (tmp_path / ".aws").mkdir()
