@@ -59,12 +59,18 @@ class Adoption:
         self._conflicts: set[int] = set()  # the nodes whose copy would undo changes of the catalog
         self._spare: set[int] = set()  # the nodes whose copy has nothing that the catalog needs
         self._logged: list[str] = []
+        self.on_overdue: Callable[[], None] = lambda: None
         control.awaits_adoption = lambda: self.needed
 
     @property
     def needed(self) -> bool:
         """Whether a node's copy may replace the catalog: then the catalog must not be changed."""
         return not self._conflicts.issuperset(self._rivals)
+
+    @property
+    def is_overdue(self) -> bool:
+        """Whether a needed adoption takes so long that routers are better served by the nodes' copies."""
+        return self.needed and self._since is not None and self._control.now() - self._since > WAIT_SECONDS
 
     def heard(self, report: node_pb2.Report) -> None:
         """Note which copy a node holds."""
@@ -159,7 +165,10 @@ class Adoption:
             await self._collect()
             if self._is_due():
                 await self._replace(self._chosen)
-            elif (problems := self.problems()) != self._logged:
+                return
+            if self.is_overdue:
+                self.on_overdue()
+            if (problems := self.problems()) != self._logged:
                 self._logged = problems
                 for problem in problems:
                     _log.warning("%s", problem)

@@ -51,6 +51,11 @@ class CatalogWatches:
                 pushing.cancel()
             self._levels.watchers.pop(stream, None)
 
+    def close_all(self) -> None:
+        """End every watch."""
+        for stream in list(self._levels.watchers):
+            stream.close()
+
     async def _tell(self, sender: CatalogSender, stream: Stream, request: admin_pb2.WatchRequest) -> None:
         """Wait until the catalog lists a storage node, and then keep pushing it to the router, unless that is too old.
 

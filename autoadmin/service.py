@@ -153,6 +153,7 @@ class AutoAdmin:
             self._control, self._adoption, self._levels, foreign_peers, self.splits, tasks, self.node_attester
         )
         self._watches = CatalogWatches(self._control, self._levels, foreign_peers, tasks)
+        self._adoption.on_overdue = self._watches.close_all
         self._streams: dict[Stream, None] = {}
         self._decided = asyncio.Event()
         self._control.listen(self._decided.set)
@@ -336,7 +337,7 @@ class AutoAdmin:
             streams={
                 **faults.streams,
                 "Node/Session": partial(self._served, self._sessions.serve),
-                "Admin/Watch": partial(self._served, self._watches.serve),
+                "Admin/Watch": partial(self._served, self._watch),
             },
         )
 
@@ -371,11 +372,15 @@ class AutoAdmin:
             with suppress(TransportError):
                 await stream.send(self._elsewhere().SerializeToString())
 
+    async def _watch(self, stream: Stream) -> None:
+        if not self._adoption.is_overdue:
+            await self._watches.serve(stream)
+
     async def _refresh(self, message: bytes) -> bytes:
         request = admin_pb2.WatchRequest.FromString(message)
         if self._foreign_peers.refuse(request.cluster_id, "a caller of Admin/Refresh"):
             return common_pb2.CatalogUpdate(cluster_id=self._settings.cluster_id).SerializeToString()
-        if not await self._leads() or not self._member.may_read:
+        if not await self._leads() or not self._member.may_read or self._adoption.is_overdue:
             return self._elsewhere().SerializeToString()
         self._levels.report(request)
         self._identity.note_refusals(request.refusals)

@@ -63,6 +63,17 @@ async def an_older_catalog_plans_nothing_while_it_waits(site):
     assert await until(lambda: _is_protected(site.topology), 10)
 
 
+@shaped(zones=(2, 2, 1))
+async def items_are_served_while_adoption_waits(site):
+    await site.stop()
+    site.admin.lose_disk()
+    for member in (site.admin, site.router, site.a, site.b, site.c):
+        member.start()
+    assert await until(lambda: site.router.ready, 2 * WAIT_SECONDS), "the router gets no catalog"
+    await site.put("new")
+    assert not site.topology.tables
+
+
 async def _conflict(site):
     """Auto-admin goes back, and counts past the version that only node c still holds."""
     older = deepcopy(site.admin._state)

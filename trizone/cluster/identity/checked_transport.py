@@ -16,7 +16,7 @@ from trizone.cluster.identity.refusals import Refusals
 from trizone.cluster.net.envelope import ANY_PEER, Envelope, Introduction
 from trizone.cluster.net.transport import Handlers, RefusedError, Server, Stream, Transport
 from trizone.cluster.runtime.clock import Clock
-from trizone.cluster.security.access import REGIONS
+from trizone.cluster.security.access import OPERATOR, REGIONS
 from trizone.cluster.settings import Settings
 
 Check: TypeAlias = Callable[[str, Introduction], Awaitable[None]]
@@ -96,7 +96,7 @@ class CheckedTransport:
                 self._check_older_caller(method)
                 return
             rules.check_envelope(self.introduction(), method, envelope, self._name_of)
-            if envelope.sender is not None:
+            if envelope.sender is not None and envelope.sender.role != OPERATOR:
                 for check in self.checks:
                     await check(method, envelope.sender)
         except RefusedError as error:

@@ -69,8 +69,6 @@ class Clones:
                 raise clone_refusal(own, sender, holder)
             if self._holders.get(sender.node) is holder:
                 del self._holders[sender.node]
-            elif self._holders.get(sender.node, sender).run == holder.run:  # it has called meanwhile
-                raise clone_refusal(own, sender, holder)
 
 
 def clone_refusal(own: object, clone: object, holder: object) -> RefusedError:

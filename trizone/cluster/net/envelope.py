@@ -43,7 +43,7 @@ _ROLE_NAMES: Final = {"storagenode": "storage node", "autoadmin": "auto-admin"}
 
 
 class Envelope(msgspec.Struct, frozen=True, omit_defaults=True):
-    """The method names the receiver's role. `node` or `region` narrow that down. Commands name no `sender`."""
+    """The method names the receiver's role. `node` or `region` narrow that down. A command needs no `sender`."""
 
     node: int = 0
     region: str = ""

@@ -16,9 +16,13 @@ from typing import TypeVar
 
 import msgspec
 
+from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.configuration import read_closest_settings
+from trizone.cluster.identity.checked_transport import CheckedTransport
 from trizone.cluster.net.grpc_security import Security, security_of
 from trizone.cluster.net.grpc_transport import GrpcTransport
+from trizone.cluster.net.transport import Transport
+from trizone.cluster.runtime.clock import SystemClock
 from trizone.cluster.security.access import OPERATOR
 from trizone.cluster.settings import Settings, SettingsError
 from trizone.errors import CommandError, SetupError, UnreachableError
@@ -66,9 +70,11 @@ def _login() -> str:
 
 
 @asynccontextmanager
-async def operator_transport(settings: Settings) -> AsyncIterator[GrpcTransport]:
+async def operator_transport(settings: Settings) -> AsyncIterator[Transport]:
     """Yield a gRPC transport that authenticates as the operator, and close it afterwards."""
-    transport = GrpcTransport(operator_security(settings))
+    transport: Transport = GrpcTransport(operator_security(settings))
+    if settings.fork:  # its catalog may still have addresses of the original's nodes
+        transport = CheckedTransport(transport, OPERATOR, settings, Topology, SystemClock())
     try:
         yield transport
     finally:
