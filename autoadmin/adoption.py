@@ -183,7 +183,7 @@ class Adoption:
             named = [node for node, report in reports.items() if name in (report.node.name, str(node))]
             if len(named) != 1:
                 known = _listed([f"{report.node.name} (id {node})" for node, report in reports.items()])
-                raise validation(f"{name} does not name exactly one of the nodes that report: {known}.")
+                raise validation(f"{name!r} does not name exactly one running node. Start it, or choose from {known}.")
             own = self._control.topology
             chosen = self._copies.get(named[0]) if named[0] in self._rivals else own
             if chosen is None:

@@ -134,7 +134,9 @@ class Router:
         transport = CheckedTransport(
             self._fault_agent.transport, ROUTER, settings, lambda: self.catalog.topology, clock
         )
-        transport.describe(name=settings.name, auto_admins=settings.auto_admins)
+        transport.describe(
+            name=settings.name, address=advertised(settings.listen) or settings.listen, auto_admins=settings.auto_admins
+        )
         self.region = settings.region
         apis = list(map(ControlPlaneLimit().limited, apis))
         operations = operations_by_name(apis)

@@ -75,6 +75,8 @@ class Endpoints:
         report.clocks.extend(self._time_keeper.known_states())
         report.broken_links.extend(self.broken_links())
         report.refusals.extend(self._transport.refusals.shown())
+        if self._transport.leader.is_current:
+            report.leader_run = self._transport.leader.run
         return report.SerializeToString()
 
     async def serve_requests(self, stream: Stream) -> None:

@@ -44,10 +44,14 @@ def fork(paths: Sequence[Path]) -> None:
         raise CommandError("These files belong to different forks, so nothing was changed. Name those of one copy.")
     name = ".".join(filter(None, (parent, SystemRandom().bytes(NAME_BYTES).hex())))
     regions = sorted({each.shared.region for each in files})
+    if len({each.shared.cluster_id for each in files}) > len(regions):
+        raise CommandError("These files are of several clusters in one region. Give each file its cluster's region.")
     values = {"fork": name, "fork_regions": regions if len(regions) > 1 else []}
     for path, content in [(each.path, _with_values(each, values)) for each in files]:
         with explaining_os_errors(f"{path} cannot be written"):
             write_output(path, content, replaces=True)
+    if parent:
+        print(f'These settings were already of the fork "{parent}", so this is a fork of that one.')
     kept = f"keeps the links between {' and '.join(regions)}, and " if len(regions) > 1 else ""
     print(
         f'Wrote fork = "{name}" to {", ".join(str(each.path) for each in files)}.\n'
@@ -58,6 +62,8 @@ def fork(paths: Sequence[Path]) -> None:
 
 def _read(path: Path) -> _SettingsFile:
     with explaining_os_errors(f"{path} cannot be read"):
+        if path.is_symlink():
+            raise CommandError(f"{path} links to {path.readlink()}, which may be the original's. Name the file itself.")
         content = read_limited(str(path))
     try:
         values = parse_toml(content)

@@ -36,6 +36,7 @@ _OPTIONAL_JSON_FIELDS = (
     "impaired",
     "slow_nodes",
     "broken_links",
+    "fork",
     "refusals",
     "catalog_problems",
     "node_warnings",
@@ -59,7 +60,8 @@ def show(status: Status, *, as_json: bool, details: bool = False) -> None:
                 content[name] = value
         print_json(content)
         return
-    print(f"region {status.region}" + (f", endpoint {status.endpoint}" if status.endpoint else ""), end="\n\n")
+    fork = f", fork {printable(status.fork)}" if status.fork else ""
+    print(f"region {status.region}{fork}" + (f", endpoint {status.endpoint}" if status.endpoint else ""), end="\n\n")
     print_table(("process", "role", "state", "zone", "pid", "address", "metrics"), _processes(status))
     print()
     if details:

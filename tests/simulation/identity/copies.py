@@ -29,6 +29,7 @@ async def a_copy_starts_beside_the_original(site):
     await _is_unharmed(site)
     for node in copy.cluster.nodes:
         assert "trizone cluster fork" in node.refusal
+    assert {each.pid for each in (await copy.status()).processes if each.role == "storagenode"} == {None}
     assert any("refuses router copy-router-1" in text for text in (await site.status()).refusals)
 
 
@@ -83,6 +84,7 @@ async def a_fork_runs_beside_the_original(site):
         member.configure(fork="staging")
     await _both_run(site, copy)
     await asyncio.sleep(SAVED_SECONDS)
+    assert [(await each.status()).fork for each in (site, copy)] == ["", "staging"]
     await site.stop(site.a, copy.a)
     copy.a.configure(fork="", auto_admins=site.cluster.auto_admin_addresses)
     copy.a.start()

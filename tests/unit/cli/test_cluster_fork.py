@@ -1,6 +1,7 @@
 """`trizone cluster fork` edits the settings of a stopped copy, or nothing."""
 
 import fcntl
+import os
 import tomllib
 
 import pytest
@@ -25,6 +26,16 @@ def test_data_may_follow_each_fork_but_never_go_back(tmp_path, encoding, newline
     assert file.stat().st_mode & 0o777 == 0o600
 
 
+def test_a_link_is_not_followed_and_the_owner_stays(tmp_path):
+    file, link = tmp_path / "cluster.toml", tmp_path / "link.toml"
+    file.write_text(SETTINGS, "utf-8")
+    link.symlink_to(file)
+    os.chown(file, owner := os.getuid() or 65534, -1)
+    assert "may be the original's" in called("cluster", "fork", str(link)).stderr
+    assert file.read_text("utf-8") == SETTINGS
+    assert (called("cluster", "fork", str(file)).returncode, file.stat().st_uid) == (0, owner)
+
+
 def test_regions_are_forked_together(tmp_path):
     files = [tmp_path / "west.toml", tmp_path / "east.toml"]
     files[0].write_text(SETTINGS, "utf-8")
@@ -38,6 +49,7 @@ def test_regions_are_forked_together(tmp_path):
 @pytest.mark.parametrize(
     ("content", "cause"),
     [
+        ('cluster_id = "b"', "several clusters in one region"),
         ('name = "a"', "has no cluster_id"),
         ("cluster_id = ", "is not a TOML file"),
         ('cluster_id = "a"\nfork = 7', "fork"),

@@ -89,6 +89,8 @@ async def take_survey(
     others = {node.address for node in catalog.nodes if not node.removed and node.node not in answered} - set(seeds)
     from_nodes |= await _call_all(transport, others, "Node/Status", to_node, node_timeout_s)
     reports = list(from_nodes.values())
+    if len(replies) == len(auto_admins):
+        reports = _without_strangers(reports, replies.values())
     if len(reports) < sum(not node.removed for node in catalog.nodes):
         reports += _of_relayed_nodes(reports, replies.values())
     users = [user_from_wire(each).user for each in catalog.users if _may_need_warning(each.definition.decode())]
@@ -115,6 +117,14 @@ async def connected_routers(
     answers = await _call_all(transport, auto_admins, "Admin/Status", request)
     replies = map(admin_pb2.StatusReply.FromString, answers.values())
     return next((list(reply.routers) for reply in replies if reply.member.serving), None)
+
+
+def _without_strangers(answers: list[bytes], members: Collection[admin_pb2.StatusReply]) -> list[bytes]:
+    """Leave out the nodes that follow another auto-admin. The catalog of a copy lists those of its original."""
+    if not any(member.member.serving for member in members):
+        return answers
+    runs = {0, *(member.catalog.leader_run for member in members)}
+    return [answer for answer in answers if node_pb2.Report.FromString(answer).leader_run in runs]
 
 
 def _of_relayed_nodes(answers: Iterable[bytes], members: Iterable[admin_pb2.StatusReply]) -> list[bytes]:

@@ -54,7 +54,7 @@ class Vouching:
         if is_answered and sender.hears_leader and sender.leader_run not in self._disowned:
             self._disowned.append(sender.leader_run)
         theirs, ours = ", ".join(sender.auto_admins), ", ".join(own.auto_admins)
-        finding = f"it follows another auto-admin ({theirs}) than this cluster's ({ours})"
+        finding = f"it follows another auto-admin ({theirs}) than the one at {ours}"
         raise rules.refusal(rules.RefusalCause.COPY, own, sender, finding)
 
     async def ask_auto_admin(self) -> bool:

@@ -52,7 +52,7 @@ from trizone.operator_tools.launcher.log_tail import LogTail, follow
 from trizone.operator_tools.launcher.node_faults import serve_node_faults
 from trizone.operator_tools.launcher.options import UpOptions, check_options
 from trizone.operator_tools.launcher.readiness import wait_for_roll_call, wait_until_ready, wait_until_served
-from trizone.operator_tools.launcher.revival import revive
+from trizone.operator_tools.launcher.revival import advice_for_a_copy, revive
 from trizone.operator_tools.launcher.supervisor import Child, Command, on_signals
 from trizone.operator_tools.launcher.tls import make_certificates, with_certificates
 from trizone.toolkit.client.operator_access import FOLDER
@@ -70,11 +70,6 @@ REMOVED_CHECK_INTERVAL_S = 2.0
 """How often a start that is overdue looks for nodes that were removed from the cluster."""
 DUPLICATE_SIGNAL_S = 0.5
 """A second Ctrl-C after this time kills everything. An earlier one is a duplicate signal, as under make."""
-COPY_ADVICE = (
-    "If this directory was copied while its cluster ran, its nodes' logs are of different moments, and no disk is at "
-    "fault. Stop the original and copy it again, or run `trizone node recover NODE --accept-loss --unsafe --data DIR` "
-    "for each node that stops."
-)
 
 
 def up(options: UpOptions, on_ready: Callable[[], None]) -> int:
@@ -383,8 +378,9 @@ class Launcher:
             self._write_log("info", "stopped")
         failures = [f"{name}: {child.failure}" for name, child in self._children.items() if child.failure]
         if self._too_many_unfit():
-            advice = f"\n{COPY_ADVICE}" if self._was_interrupted else ""
-            failures += [f"{name}: {child.unfit}{advice}" for name, child in self._children.items() if child.unfit]
+            if self._was_interrupted:
+                failures.append(advice_for_a_copy(self._directory.path))
+            failures += [f"{name}: {child.unfit}" for name, child in self._children.items() if child.unfit]
         if failures:
             raise CommandError(failures[0])
         if self._preparation_error:

@@ -1,6 +1,6 @@
-"""Lets nodes start again that releases up to 0.5.0 disabled after they had met a copy of their cluster.
+"""Helps nodes to start again that were disabled because their data directory was copied.
 
-Those nodes took their twins' flush counts for proof of a loss, and recorded that for good. They also remember the
+Up to 0.5.0, nodes took their twins' flush counts for proof of a loss, and recorded that for good. They also kept the
 twins' counts as their peers'. But no twin ever reported to this cluster's auto-admin, so its counts are right, and they
 replace the others. A node whose log is really shorter than that count is then refused again as it starts.
 """
@@ -14,6 +14,7 @@ from pathlib import Path
 from trizone.cluster.flush_counts import FlushCounts
 from trizone.cluster.runtime.local_disk import LocalDisk
 from trizone.replication.roll_call import RUN_BITS, Heard
+from trizone.toolkit.terminal.text import command_line
 
 
 def revive(nodes: Iterable[Path], auto_admins: Iterable[Path]) -> list[str]:
@@ -40,6 +41,16 @@ def revive(nodes: Iterable[Path], auto_admins: Iterable[Path]) -> list[str]:
             if own.owner:
                 own.save({peer: _trusted(heard, attested.get(peer, heard)) for peer, heard in own.heard.items()})
     return revived
+
+
+def advice_for_a_copy(data: Path) -> str:
+    """Say what to do if most nodes have stopped, and the directory may be the copy of a running cluster."""
+    recover = command_line("node", "recover", "NODE", "--accept-loss", "--unsafe", "--data", data)
+    return (
+        "Most storage nodes have stopped, for the reasons above. If this directory was copied while its cluster ran, "
+        "their logs are of different moments, and no disk is at fault: do not empty their folders. Stop the original "
+        f"and copy it again, or give up the last writes for each stopped NODE: {recover}"
+    )
 
 
 def _trusted(heard: Heard, attested: Heard) -> Heard:

@@ -13,6 +13,7 @@ from dataclasses import dataclass, field, replace
 from typing import Any
 
 from trizone.cluster.catalog.convert import partition_from_wire, record_from_wire
+from trizone.cluster.catalog.history import HISTORIES, OWN_HISTORY, CatalogHistory
 from trizone.cluster.catalog.jobs import JOBS, Job
 from trizone.cluster.catalog.records import merge_records
 from trizone.cluster.catalog.splits import DELETED_MARK, INTERNAL_NAME
@@ -38,7 +39,7 @@ from trizone.toolkit.local.data_directory import ProcessRecord
 
 REPLICAS = 3
 """The replication factor."""
-FINDINGS_NAMED = 5
+FINDINGS_NAMED = 3
 
 
 @dataclass(frozen=True)
@@ -194,6 +195,7 @@ class Status:
     """Which processes refuse each other's calls, why, and the remedy."""
     catalog_problems: tuple[str, ...] = ()
     """What auto-admin waits for before it adopts a node's copy of the catalog."""
+    fork: str = ""
     node_warnings: tuple[str, ...] = ()
     """Duplicate names, wrong regions and misspelled zones."""
 
@@ -220,6 +222,7 @@ def status_of(endpoint: str, survey: Survey, launched: Sequence[ProcessRecord] =
     links = broken_links(reports.values(), {node.node: node.name for node in catalog.nodes}, _routers(members.values()))
     nodes = [node for node in catalog.nodes if not node.removed]
     region = max((member.region for member in members.values()), default="")
+    records = merge_records({}, map(record_from_wire, catalog.records))
     return Status(
         endpoint=endpoint,
         processes=processes,
@@ -234,7 +237,8 @@ def status_of(endpoint: str, survey: Survey, launched: Sequence[ProcessRecord] =
         survivors=dict(_survivors(catalog, replicas)),
         archive=next(_archives(members.values()), None),
         own_addresses=tuple(each.address for each in _routers(members.values())),
-        jobs=JOBS.all(merge_records({}, map(record_from_wire, catalog.records))),
+        jobs=JOBS.all(records),
+        fork=(HISTORIES.get(records, OWN_HISTORY) or CatalogHistory()).fork,
         problems=tuple(_problems(reports.values(), members.values(), silent)),
         unevaluable_denies=(*survey.unevaluable_denies, *unevaluable_denies((), definitions)),
         ambiguous_policies=(*survey.ambiguous_policies, *ambiguous_policies((), definitions)),
@@ -344,7 +348,8 @@ def _processes(
     """
     for address, reply in members.items():
         yield ProcessRecord(address, "autoadmin", region, None, reply.pid or None, address, "")
-    for node in sorted(catalog.nodes, key=lambda node: (node.zone, node.name)):
+    nodes = catalog.nodes or [report.node for report in reports.values()]  # a lost catalog lists none
+    for node in sorted(nodes, key=lambda node: (node.zone, node.name)):
         if not node.removed:
             pid = reports[node.node].pid if node.node in reports else None
             yield ProcessRecord(node.name, "storagenode", region, node.zone, pid, node.address, node.metrics)

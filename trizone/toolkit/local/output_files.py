@@ -6,6 +6,7 @@ import errno
 import os
 import shutil
 import tempfile
+from contextlib import suppress
 from pathlib import Path
 
 from trizone.cluster.system.files import sync_file
@@ -41,6 +42,8 @@ def _replace(path: Path, content: bytes) -> bool:
                 file.write(content)
                 file.flush()
                 sync_file(file.fileno())
+            with suppress(OSError):  # only root can keep another user as the owner
+                os.chown(draft, path.stat().st_uid, path.stat().st_gid)
             shutil.copymode(path, draft)
             draft.replace(path)
     except OSError as error:
