@@ -82,8 +82,8 @@ class Adoption:
 
     def is_foreign(self, report: node_pb2.Report) -> bool:
         """Return whether the node holds another history. It has then connected while the catalog was still blank."""
-        own = self._control.topology.history.id
-        return bool(own and report.history) and report.history != own
+        own = self._control.topology
+        return own.is_founded and report.history not in ("", own.history.id)
 
     def lost(self, node: int) -> None:
         """Note that a node is no rival any more. Its copy stays a candidate while there are others."""

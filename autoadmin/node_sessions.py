@@ -145,7 +145,7 @@ class NodeSessions:
 
     def _is_blank(self, report: node_pb2.Report) -> bool:
         """Return whether the node's copy has never had a table, although the catalog has."""
-        return report.HasField("history") and not report.history and bool(self._control.topology.history.id)
+        return report.HasField("history") and not report.history and self._control.topology.is_founded
 
     async def _refuse_old_node(self, report: node_pb2.Report, stream: Stream) -> bool:
         """Refuse a node that is too old, unless its copy shows that this catalog is about to be replaced."""

@@ -51,11 +51,11 @@ def with_history(change: CatalogChange, history: CatalogHistory) -> CatalogChang
 
 
 def lacks(own: Topology, history: str | None, branch: int, at: tuple[int, int]) -> bool:
-    """Return whether a node's copy has changes that `own` lacks. `history` is None if the node is too old to say."""
+    """Return whether a node's copy has changes that `own` lacks. `history` is None if the node cannot tell."""
     if history is None or at == (0, 0):
         return at > own.at
     if history != own.history.id:  # a catalog that never had a table yields to any other
-        return bool(history)
+        return bool(history) or (not own.is_founded and at > own.at)
     return not covers(own.covered_ends, branch, at)
 
 
@@ -64,7 +64,9 @@ def choose(own: Topology, copy: Topology) -> Winner:
     if not own.history.id:
         return Winner.COPY
     if own.history.id != copy.history.id:
-        return Winner.NEITHER
+        if not own.is_founded:
+            return Winner.COPY
+        return Winner.NEITHER if copy.is_founded else Winner.OWN
     _, parted = parting(own.branch_ends, copy.branch_ends)
     ours, theirs = _versions(own), _versions(copy)
     if not _has_changed(ours, theirs, parted) or covers(copy.covered_ends, own.history.branch, own.at):

@@ -96,6 +96,8 @@ class Reports:
         """Return the node's current state. With `news`, it includes only the replicas that changed."""
         cpu = self._cpu()
         self._volume = self._space.volume
+        history = self._catalog.topology.history
+        is_history_known = self._catalog.topology.is_founded or not history.id
         return node_pb2.Report(
             cluster_id=self._identity.cluster_id,
             node=node_to_wire(self._place()),
@@ -103,8 +105,8 @@ class Reports:
             # After a refused update (`gap`), claiming to have no catalog makes auto-admin send all of it.
             catalog_epoch=0 if self._catalog.gap else self._catalog.topology.epoch,
             catalog_version=0 if self._catalog.gap else self._catalog.topology.version,
-            history=self._catalog.topology.history.id,
-            branch=self._catalog.topology.history.branch,
+            history=history.id if is_history_known else None,
+            branch=history.branch,
             pid=os.getpid(),
             disk_free=self._space.free,
             disk_size=self._volume.size,

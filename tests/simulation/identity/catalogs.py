@@ -74,6 +74,16 @@ async def items_are_served_while_adoption_waits(site):
     assert not site.topology.tables
 
 
+async def an_auto_admin_with_a_limit_on_the_level_loses_its_disk(site):
+    await site.stop(site.admin, site.a)
+    site.admin.configure(feature_level_max=38)
+    for member in (site.admin, site.a):
+        member.lose_disk()
+    await site.start()
+    assert await until(lambda: site.topology.table_named("items"), 2 * WAIT_SECONDS), "nothing is adopted"
+    await site.syncs_within(30)
+
+
 async def _conflict(site):
     """Auto-admin goes back, and counts past the version that only node c still holds."""
     older = deepcopy(site.admin._state)

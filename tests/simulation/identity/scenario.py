@@ -3,10 +3,12 @@
 import asyncio
 from dataclasses import replace
 from random import Random
+from unittest.mock import patch
 
+from tests.simulation.checkers.replicas import topology_of
 from tests.simulation.harness.copies import clone_of
 from tests.simulation.harness.shape import Shape
-from tests.simulation.scenarios.scenario import SERVES_AGAIN_SECONDS, Failed, run_scenario
+from tests.simulation.scenarios.scenario import MOVED_SECONDS, SERVES_AGAIN_SECONDS, Failed, run_scenario
 from tests.simulation.scenarios.storm import Features, ItemScenario, Plan
 from tests.support.waiting import until
 
@@ -62,6 +64,16 @@ class IdentityScenario(ItemScenario):
         if not await until(lambda: all(router.ready for router in self.cluster.routers), SERVES_AGAIN_SECONDS):
             raise Failed("a router gets no catalog after healing")
 
+    async def settled(self, seconds):
+        """An original that has lost its place returns on an empty disk. Rebuilds get their time, as in the storm."""
+        try:
+            await super().settled(seconds)
+        except Failed:
+            topology = topology_of(self.cluster)
+            if len(topology.nodes) + len(topology.former_nodes) == len(self.cluster.nodes):
+                raise
+            await super().settled(MOVED_SECONDS)
+
     async def _shuffle(self, _storm):
         members = self._random.choice((self.cluster.nodes, self.cluster.nodes, self.cluster.members))
         members = self._random.sample(members, self._random.randint(2, len(members)))
@@ -94,9 +106,10 @@ class IdentityScenario(ItemScenario):
         clone = clone_of(cluster, original, f"clone-{len(cluster.clones)}")
         clone.configure(name=original.name)
         cluster.restored |= {clone.name, original.name}
-        await storm.last(0.0, 0.5)
-        clone.start()
-        await storm.last(2.0, 4.0)
+        with patch.object(original, "lose_disk"):  # nobody wipes it before it is clear which one stays
+            await storm.last(0.0, 0.5)
+            clone.start()
+            await storm.last(2.0, 4.0)
         has_taken_over = clone.up and clone.node.address and clone.node.attester.roll_call.answered
         await clone.crash()
         cluster.totals["clones accepted" if has_taken_over else "clones refused"] += 1

@@ -174,6 +174,11 @@ class Topology:
         is_blank = not self.version or (self.required_level >= Feature.IDENTITIES and not self.tables)
         return HISTORIES.get(self.records, OWN_HISTORY) or CatalogHistory("" if is_blank else UNRECORDED)
 
+    @property
+    def is_founded(self) -> bool:
+        """Whether the catalog is certainly not blank. Below the level IDENTITIES, one without tables may be."""
+        return bool(self.tables or HISTORIES.name in self.records)
+
     @cached_property
     def branch_ends(self) -> Ends:
         """The last version of each branch that leads to this catalog."""
@@ -285,7 +290,7 @@ class Topology:
         if self.cluster_id and update.cluster_id != self.cluster_id:
             raise UpdateRefused(f"the update is of cluster {update.cluster_id}, not of {self.cluster_id}")
         is_newer = (update.epoch, update.version) > self.at
-        if update.from_version == 0 and (is_newer or not self.history.id):
+        if update.from_version == 0 and (is_newer or not self.is_founded):
             return self._or(_replaced(update))
         if not is_newer:
             return self
@@ -298,10 +303,9 @@ class Topology:
 
     def _or(self, whole: Topology) -> Topology:
         """Choose between two whole catalogs. A blank one yields to any other, and versions decide within a history."""
-        own, other = self.history.id, whole.history.id
-        if own == other:
+        if self.history.id == whole.history.id or not (self.is_founded or whole.is_founded):
             return whole if whole.at > self.at else self
-        return self if own else whole
+        return self if self.is_founded else whole
 
     def difference(self, epoch: int, from_version: int) -> CatalogUpdate:
         """The delta since (`epoch`, `from_version`), or the full catalog if the delta is unknown."""

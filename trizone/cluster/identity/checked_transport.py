@@ -44,9 +44,10 @@ class CheckedTransport:
 
     def introduction(self) -> Introduction:
         """Return what the process says about itself now."""
-        leader, history = self.leader, self.topology().history
+        leader, topology = self.leader, self.topology()
+        history = topology.history.id if topology.is_founded else ""
         return msgspec.structs.replace(
-            self._own, history=history.id, leader_run=leader.run, hears_leader=leader.is_current
+            self._own, history=history, leader_run=leader.run, hears_leader=leader.is_current
         )
 
     async def serve(self, address: str, handlers: Handlers) -> Server:
