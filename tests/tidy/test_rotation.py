@@ -96,10 +96,10 @@ def test_added_tests_join_the_rotation_and_move_no_other():
 
 
 def test_the_closest_files_that_fit_get_the_share_for_changes():
-    names = ("test_new", "test_edited", "triggers/test_a", "test_triggers", "triggers/test_long", "cache/test_far")
+    names = ("test_new", "test_edited", "triggers/test_a", "test_triggers", "triggers/test_long", "running/test_far")
     new, edited, inside, named, long, _ = paths = [f"tests/integration/{name}.py" for name in names]
     files = rotating_files(slow(paths), dict.fromkeys(paths, CHANGES_SHARE_S // 3) | {long: CHANGES_SHARE_S})
-    changed = (new, edited, long, "router/triggers/runner.py", "trizone/cache/README.md")
+    changed = (new, edited, long, "router/triggers/runner.py", "docs/running/install.md")
     commits = [Changes(str(commit), changed, frozenset({(new, "test_it")})) for commit in range(20)]
     chosen = {tuple(file.path for file in mirroring(files, changes)) for changes in commits}
     assert chosen == {(new, edited, inside), (new, edited, named)}
