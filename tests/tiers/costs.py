@@ -17,9 +17,10 @@ def read_costs() -> dict[str, float]:
 
 
 def record_costs(results: Iterable[Result]) -> None:
-    """Replace the record. Background tests count with their CPU time, because they wait for the others."""
+    """Replace the record. A test costs its CPU time, or its duration if that is longer and it depends on time."""
     costs_s: Counter[str] = Counter()
     for result in results:
         if result.outcome == "passed":
-            costs_s[result.file] += result.cpu_s if result.file.startswith(COMPUTING) else result.seconds
+            duration_s = 0 if result.file.startswith(COMPUTING) else result.seconds
+            costs_s[result.file] += max(result.cpu_s, duration_s)
     COSTS.write_text(json.dumps({file: math.ceil(costs_s[file]) for file in sorted(costs_s)}, indent=1) + "\n")
