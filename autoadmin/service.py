@@ -138,7 +138,8 @@ class AutoAdmin:
         self._events = EventLog()
         self._audit = OperatorAudit(lambda: self.topology, clock)
         self._periodic += [self._tables.drop_remains, lambda _: self._record_events(clock.wall())]
-        self._periodic += [ZoneCorrections(), lambda catalog: with_namesakes(catalog, self._control.view)]
+        with_zones = ZoneCorrections()
+        self._periodic.append(lambda catalog: with_zones(catalog) or with_namesakes(catalog, self._control.view))
         if lazy_partitions:
             self._tables.creates_lazy_partitions = True
             self._periodic.append(lambda catalog: with_followers(catalog, outgrown(self.topology, self._control.view)))
@@ -222,7 +223,8 @@ class AutoAdmin:
         """
         await self._gathering.load()
         self._identity = MemberGuard(self._settings, self._transport, self._member, self._control)
-        self._periodic.append(self._identity.record_fork)
+        if self._settings.fork:
+            self._periodic.append(self._identity.record_fork)
         await self.keys.check_start()
         self._server = await self._transport.serve(self._settings.listen, self._handlers(faults or Handlers()))
         self._member.start_work(self._control.run())

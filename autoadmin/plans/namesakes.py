@@ -20,6 +20,9 @@ from trizone.cluster.features import Feature
 def with_namesakes(catalog: Catalog, view: View) -> CatalogChange | None:
     """Record the nodes that were heard after a namesake joined, and forget those that have left or were renamed."""
     topology = catalog.topology
+    names = {place.name for place in topology.nodes.values()}
+    if len(names) == len(topology.nodes) and NAMESAKES.name not in topology.records:
+        return None
     if topology.required_level < Feature.IDENTITIES or not topology.enabled(Feature.CATALOG_RECORDS):
         return None
     by_name = defaultdict(list)

@@ -80,7 +80,7 @@ class IdentityGuard:
     async def _check_cluster(self, method: str, sender: Introduction) -> None:
         if method == "Node/Catalog" and not sender.history:
             return  # a caller without a catalog has this address from its settings
-        if self._roll_call.knows(sender.node, sender.run) and not sender.hears_leader:
+        if not sender.hears_leader and self._roll_call.knows(sender.node, sender.run):
             # While auto-admin moves to a new address, a peer that has yet to follow speaks for the others that lag.
             self._transport.leader.learn([sender.leader_run])
         else:

@@ -65,6 +65,12 @@ class RollCall:
         # `own_run` and `own_flushes` are what the peer has heard of this process.
         run, at_start, flushes, own_run, own_flushes = _COUNTS.unpack_from(counts)
         is_new = run != self._accepted.get(peer)
+        if not is_new and own_run == self.run and own_flushes <= self.flushes and not self.has_forgotten:
+            # Nearly every message is between two runs that know each other, and needs none of the checks below.
+            if flushes > self.heard[peer][1]:
+                self.heard[peer] = run, flushes
+            self.answered.add(peer)
+            return True
         if is_new and self.has_retired(peer, run):
             return False
         self._compare(own_run, own_flushes, peer)

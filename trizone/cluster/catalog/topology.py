@@ -174,7 +174,7 @@ class Topology:
         is_blank = not self.version or (self.required_level >= Feature.IDENTITIES and not self.tables)
         return HISTORIES.get(self.records, OWN_HISTORY) or CatalogHistory("" if is_blank else UNRECORDED)
 
-    @property
+    @cached_property
     def is_founded(self) -> bool:
         """Whether the catalog is certainly not blank. Below the level IDENTITIES, one without tables may be."""
         return bool(self.tables or HISTORIES.name in self.records)

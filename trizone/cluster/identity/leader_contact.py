@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections import deque
 from collections.abc import Iterable
+from math import inf
 from typing import Final
 
 from trizone.replication.lease import NEVER
@@ -26,7 +27,7 @@ class LeaderContact:
         """Note a message from the leader. On a stream, the contact lasts until `lost`."""
         self.run = run
         self.learn([run])
-        self._until = float("inf") if on_stream else max(self._until, _now() + RECENT_S)
+        self._until = inf if on_stream else max(self._until, _now() + RECENT_S)
 
     def heard_of(self, run: int) -> None:
         """Note the last leader of a storage node that has passed on its catalog."""
@@ -47,7 +48,7 @@ class LeaderContact:
     @property
     def is_current(self) -> bool:
         """Whether the process hears that leader now."""
-        return bool(self.run) and _now() < self._until
+        return self.run != 0 and (self._until == inf or _now() < self._until)
 
     def silence_s(self) -> float:
         """Return for how long there has been no contact."""

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from enum import StrEnum
+from operator import attrgetter
 
 from trizone.cluster.net.envelope import Envelope, Introduction
 from trizone.cluster.net.transport import RefusedError
@@ -25,6 +26,7 @@ class RefusalCause(StrEnum):
     TOO_OLD = "too-old"
 
 
+_CLUSTER = attrgetter("cluster_id", "fork", "launch", "history")
 _FORK = "stop it and run `trizone cluster fork`"
 REMEDIES = {
     RefusalCause.WRONG_PEER: (
@@ -71,6 +73,8 @@ def check_envelope(own: Introduction, method: str, envelope: Envelope, name_of: 
 
 def check_cluster(own: Introduction, sender: Introduction) -> None:
     """Raise RefusedError if the two name different clusters. An empty history or launch fits any."""
+    if _CLUSTER(sender) == _CLUSTER(own):
+        return
     if sender.cluster_id != own.cluster_id:
         finding = f"it is of cluster {sender.cluster_id}, not of {own.cluster_id}"
         raise refusal(RefusalCause.OTHER_CLUSTER, own, sender, finding)

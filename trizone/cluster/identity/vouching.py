@@ -45,6 +45,8 @@ class Vouching:
 
     async def check(self, sender: Introduction) -> None:
         """Raise RefusedError if the sender follows another auto-admin."""
+        if sender.leader_run in self._leader.own_runs:
+            return
         own = self._transport.introduction()
         if self._is_known(own, sender):
             return

@@ -85,6 +85,7 @@ def may_call(role: str, method: str) -> bool:
     return role in (CALLERS.get(method) or CALLERS.get(_service(method)) or ())
 
 
+@lru_cache(maxsize=256)
 def server_role(method: str) -> str | None:
     """The role that serves a method; None if there is no such method."""
     return SERVERS.get(method) or SERVERS.get(_service(method))
