@@ -19,7 +19,7 @@ from trizone.cluster.identity.questions import Questions
 from trizone.cluster.identity.refusals import SHOWN_S
 from trizone.cluster.identity.rules import RefusalCause
 from trizone.cluster.net.envelope import Introduction
-from trizone.cluster.net.transport import RefusedError, TransportError, UnaryHandler
+from trizone.cluster.net.transport import CallRefusedError, TransportError, UnaryHandler
 from trizone.cluster.settings import AutoAdminSettings
 from trizone.cluster.wire import admin_pb2
 
@@ -107,6 +107,6 @@ class MemberGuard:
 
         return await self._probes.answer(address, ask)
 
-    def _refused(self, _method: str, error: RefusedError) -> None:
+    def _refused(self, _method: str, error: CallRefusedError) -> None:
         if error.cause == RefusalCause.REPLACED or (error.cause == RefusalCause.CLONE and not self._roll_call.answered):
             self._member.tasks.fail(StateError(str(error)))

@@ -13,7 +13,7 @@ import msgspec
 
 from trizone.autoadmin.catalog.changes import Catalog, CatalogChange, Counters, adopted
 from trizone.cluster.archive.records import ROOTS
-from trizone.cluster.catalog.history import HISTORIES, OWN_HISTORY, CatalogHistory, covers, merged, parting
+from trizone.cluster.catalog.history import HISTORIES, OWN_HISTORY, CatalogHistory, Ends, covers, merged, parting
 from trizone.cluster.catalog.records import CatalogRecord, each_record
 from trizone.cluster.catalog.topology import NodePlace, Topology
 from trizone.cluster.features import Feature
@@ -38,7 +38,7 @@ def on_branch(before: Topology, change: CatalogChange, branch: int) -> CatalogCh
         return change
     history = next((HISTORIES.value(each) for each in update.records if each.key == _KEY), history)
     begun = CatalogHistory(
-        history.id or f"{branch:x}", history.fork, branch, merged(before.branch_ends), history.given_up
+        history.id or f"{branch:x}", history.fork, branch, merged(_branch_ends(before)), history.given_up
     )
     return with_history(change, begun)
 
@@ -56,7 +56,9 @@ def lacks(own: Topology, history: str | None, branch: int, at: tuple[int, int]) 
         return at > own.at
     if history != own.history.id:  # a catalog that never had a table yields to any other
         return bool(history) or (not own.is_founded and at > own.at)
-    return not covers(own.covered_ends, branch, at)
+    if branch == own.history.branch:
+        return at > own.at
+    return not covers(_covered_ends(own), branch, at)
 
 
 def choose(own: Topology, copy: Topology) -> Winner:
@@ -67,11 +69,21 @@ def choose(own: Topology, copy: Topology) -> Winner:
         if not own.is_founded:
             return Winner.COPY
         return Winner.NEITHER if copy.is_founded else Winner.OWN
-    _, parted = parting(own.branch_ends, copy.branch_ends)
+    _, parted = parting(_branch_ends(own), _branch_ends(copy))
     ours, theirs = _versions(own), _versions(copy)
-    if not _has_changed(ours, theirs, parted) or covers(copy.covered_ends, own.history.branch, own.at):
+    if not _has_changed(ours, theirs, parted) or covers(_covered_ends(copy), own.history.branch, own.at):
         return Winner.COPY
     return Winner.NEITHER if _has_changed(theirs, ours, parted) else Winner.OWN
+
+
+def _branch_ends(topology: Topology) -> Ends:
+    """Return the last version of each branch that leads to this catalog."""
+    return topology.history.ends(topology.at)
+
+
+def _covered_ends(topology: Topology) -> Ends:
+    """Return those ends, and that of each branch which the catalog has deliberately replaced."""
+    return merged(_branch_ends(topology), topology.history.given_up)
 
 
 def _versions(topology: Topology) -> dict[object, int]:
@@ -113,5 +125,5 @@ def replaced_by(catalog: Catalog, chosen: Topology, given_up: Iterable[Topology]
     related = [each for each in every if each.history.id == chosen.history.id]
     if not any(each.history.branch for each in related):
         return change
-    ended, replaced = merged(chosen.branch_ends), merged(*(each.covered_ends for each in related))
+    ended, replaced = merged(_branch_ends(chosen)), merged(*(_covered_ends(each) for each in related))
     return with_history(change, msgspec.structs.replace(chosen.history, branch=branch, ended=ended, given_up=replaced))

@@ -16,7 +16,7 @@ from trizone.cluster.identity.questions import first_reply
 from trizone.cluster.identity.rules import RefusalCause
 from trizone.cluster.identity.vouching import Vouching
 from trizone.cluster.net.envelope import Introduction
-from trizone.cluster.net.transport import RefusedError
+from trizone.cluster.net.transport import CallRefusedError
 from trizone.cluster.runtime.tasks import Tasks
 from trizone.replication.roll_call import RollCall
 from trizone.storagenode.core.identity import IdentityError
@@ -86,7 +86,7 @@ class IdentityGuard:
         else:
             await self._vouching.check(sender)
 
-    def _refused(self, method: str, error: RefusedError) -> None:
+    def _refused(self, method: str, error: CallRefusedError) -> None:
         # A stale name may lead a node that its peers have accepted to the auto-admin of a copy, which must not stop it.
         is_binding = method.startswith("Peer/") or not self._roll_call.answered
         if error.cause == RefusalCause.REPLACED or (error.cause == RefusalCause.CLONE and is_binding):

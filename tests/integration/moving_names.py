@@ -10,7 +10,7 @@ from trizone.cluster.identity.rules import check_envelope
 from trizone.cluster.net.envelope import Envelope, Introduction
 from trizone.cluster.net.grpc_channels import REDIAL_INTERVAL_S
 from trizone.cluster.net.grpc_transport import GrpcTransport
-from trizone.cluster.net.transport import Handlers, RefusedError, TransportError
+from trizone.cluster.net.transport import CallRefusedError, Handlers, TransportError
 
 
 class NameServer(asyncio.DatagramProtocol):
@@ -51,7 +51,7 @@ async def main():
         with suppress(TransportError):
             try:
                 return await transport.open_stream("one.test:7000", "Peer/Replicate", Envelope(node))
-            except RefusedError as error:
+            except CallRefusedError as error:
                 refusals.append(str(error))
 
     async def is_found(what):

@@ -17,7 +17,7 @@ from trizone.cluster.identity.questions import Questions, first_reply
 from trizone.cluster.identity.rules import RefusalCause, check_cluster, refusal
 from trizone.cluster.identity.vouching import Vouching
 from trizone.cluster.net.envelope import Envelope, Introduction
-from trizone.cluster.net.transport import RefusedError
+from trizone.cluster.net.transport import CallRefusedError
 from trizone.cluster.security.access import REGIONS
 from trizone.replicator.peers import PeerRegions
 
@@ -40,7 +40,7 @@ class Callers:
         self._answers: dict[int, bytes] = {}  # by the caller's run
 
     async def check(self, method: str, sender: Introduction) -> None:
-        """Raise RefusedError if the sender belongs to a copy of this region or of another."""
+        """Raise CallRefusedError if the sender belongs to a copy of this region or of another."""
         if not method.startswith(REGIONS):
             await self._vouching.check(sender)
         elif method != METHOD:
@@ -55,7 +55,7 @@ class Callers:
             try:
                 check_cluster(own, process)
                 await self._vouching.check(process)
-            except RefusedError:
+            except CallRefusedError:
                 return NOT_OURS
         return OURS
 

@@ -21,7 +21,7 @@ from tests.simulation.harness.names import Names, Resolver
 from tests.simulation.harness.trace import Trace
 from tests.support.simulated.process import Process, current_process
 from trizone.cluster.net.envelope import ANY_PEER, Envelope
-from trizone.cluster.net.transport import Handlers, RefusedError, Server, Stream, TransportError
+from trizone.cluster.net.transport import CallRefusedError, Handlers, Server, Stream, TransportError
 
 CONNECT_SECONDS = 1.0
 """How long it takes to find out that a machine cannot be reached."""
@@ -355,7 +355,7 @@ class SimulatedServer:
                 answer = await work()
                 if not answered.done():
                     answered.set_result(answer)
-            except RefusedError as error:
+            except CallRefusedError as error:
                 fail(error)
 
         def fail(error: TransportError) -> None:

@@ -17,7 +17,7 @@ from dataclasses import dataclass, field, replace
 from functools import cached_property
 from typing import Literal, TypeAlias
 
-from trizone.cluster.catalog.history import HISTORIES, OWN_HISTORY, UNRECORDED, CatalogHistory, Ends, merged
+from trizone.cluster.catalog.history import HISTORIES, OWN_HISTORY, UNRECORDED, CatalogHistory
 from trizone.cluster.catalog.partition_record import (
     DropOrder,
     MembershipChange,
@@ -178,16 +178,6 @@ class Topology:
     def is_founded(self) -> bool:
         """Whether the catalog is certainly not blank. Below the level IDENTITIES, one without tables may be."""
         return bool(self.tables or HISTORIES.name in self.records)
-
-    @cached_property
-    def branch_ends(self) -> Ends:
-        """The last version of each branch that leads to this catalog."""
-        return self.history.ends(self.at)
-
-    @cached_property
-    def covered_ends(self) -> Ends:
-        """The same, and that of each branch which it has deliberately replaced."""
-        return merged(self.branch_ends, self.history.given_up)
 
     def enabled(self, feature: Feature) -> bool:
         """Whether every process of the cluster and its linked regions can read `feature`, so it may be written."""

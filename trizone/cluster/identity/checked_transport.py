@@ -14,13 +14,13 @@ from trizone.cluster.identity import rules
 from trizone.cluster.identity.leader_contact import LeaderContact
 from trizone.cluster.identity.refusals import Refusals
 from trizone.cluster.net.envelope import ANY_PEER, Envelope, Introduction
-from trizone.cluster.net.transport import Handlers, RefusedError, Server, Stream, Transport
+from trizone.cluster.net.transport import CallRefusedError, Handlers, Server, Stream, Transport
 from trizone.cluster.runtime.clock import Clock
 from trizone.cluster.security.access import OPERATOR, REGIONS
 from trizone.cluster.settings import Settings
 
 Check: TypeAlias = Callable[[str, Introduction], Awaitable[None]]
-"""A service's own check of a method's caller. It raises RefusedError."""
+"""A service's own check of a method's caller. It raises CallRefusedError."""
 
 
 class CheckedTransport:
@@ -34,7 +34,7 @@ class CheckedTransport:
         self.leader = LeaderContact()
         self.refusals = Refusals(clock)
         self.checks: list[Check] = []
-        self.on_refused: Callable[[str, RefusedError], None] = lambda _method, _error: None
+        self.on_refused: Callable[[str, CallRefusedError], None] = lambda _method, _error: None
         """Called when another process refuses this one."""
         self._own = Introduction(role, "", settings.cluster_id, settings.region, settings.fork, settings.launch_id)
 
@@ -61,7 +61,7 @@ class CheckedTransport:
         """Make a call in this process's name. Raises TransportError."""
         try:
             return await self.unchecked.call(address, method, message, timeout, self._signed(method, to))
-        except RefusedError as error:
+        except CallRefusedError as error:
             self._refused(method, error)
             raise
 
@@ -69,7 +69,7 @@ class CheckedTransport:
         """Open a stream in this process's name. Raises TransportError."""
         try:
             return await self.unchecked.open_stream(address, method, self._signed(method, to))
-        except RefusedError as error:
+        except CallRefusedError as error:
             self._refused(method, error)
             raise
 
@@ -87,7 +87,7 @@ class CheckedTransport:
         must_be_checked = bool(own.fork or (own.launch and not method.startswith(REGIONS)))
         return Envelope(to.node, to.region, own, must_be_checked)
 
-    def _refused(self, method: str, error: RefusedError) -> None:
+    def _refused(self, method: str, error: CallRefusedError) -> None:
         self.refusals.add(error)
         self.on_refused(method, error)
 
@@ -100,7 +100,7 @@ class CheckedTransport:
             if envelope.sender is not None and envelope.sender.role != OPERATOR:
                 for check in self.checks:
                     await check(method, envelope.sender)
-        except RefusedError as error:
+        except CallRefusedError as error:
             self.refusals.add(error)
             raise
 

@@ -16,7 +16,7 @@ from trizone.cluster.identity.checked_transport import CheckedTransport
 from trizone.cluster.identity.questions import Questions
 from trizone.cluster.identity.rules import RefusalCause, check_cluster, refusal
 from trizone.cluster.net.envelope import Envelope, Introduction
-from trizone.cluster.net.transport import RefusedError, Transport, TransportError
+from trizone.cluster.net.transport import CallRefusedError, Transport, TransportError
 from trizone.cluster.wire import node_pb2
 from trizone.replication.roll_call import RollCall, run_of
 
@@ -37,7 +37,7 @@ class Clones:
         self._probes: Questions[int] = Questions(ANSWER_KEPT_S)
 
     async def check(self, _method: str, sender: Introduction) -> None:
-        """Raise RefusedError if another run has the sender's identity. Otherwise the sender has it from now on."""
+        """Raise CallRefusedError if another run has the sender's identity. Otherwise the sender has it from now on."""
         if not sender.node:
             return
         if self._roll_call.has_retired(sender.node, sender.run):
@@ -52,7 +52,7 @@ class Clones:
         try:
             check_cluster(self._transport.introduction(), claimant)
             await self._check_holder(claimant)
-        except RefusedError as error:
+        except CallRefusedError as error:
             if error.cause == RefusalCause.CLONE:  # a fork has nodes of the same ids, and that is fine
                 self._transport.refusals.add(error)
                 return str(error).encode()
@@ -71,14 +71,14 @@ class Clones:
                 del self._holders[sender.node]
 
 
-def clone_refusal(own: object, clone: object, holder: object) -> RefusedError:
+def clone_refusal(own: object, clone: object, holder: object) -> CallRefusedError:
     """Return the error with which `own` refuses a clone of `holder`."""
     return refusal(
         RefusalCause.CLONE, own, clone, f"its data directory is a copy of that of {holder}, which is running"
     )
 
 
-def replaced_refusal(own: object, former: object, holder: Introduction | None = None) -> RefusedError:
+def replaced_refusal(own: object, former: object, holder: Introduction | None = None) -> CallRefusedError:
     """Return the error with which `own` refuses the run that `holder` has replaced."""
     finding = f"while it was not heard, {holder or 'another process'} took its place with a copy of its data directory"
     return refusal(RefusalCause.REPLACED, own, former, finding)

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from trizone.cluster.identity.rules import RefusalCause
-from trizone.cluster.net.transport import RefusedError
+from trizone.cluster.net.transport import CallRefusedError
 from trizone.cluster.runtime.clock import Clock
 
 LASTING_S: Final = 5.0
@@ -35,7 +35,7 @@ class Refusals:
         self._clock = clock
         self._seen: dict[str, _Repeated] = {}
 
-    def add(self, error: RefusedError) -> None:
+    def add(self, error: CallRefusedError) -> None:
         """Record one refusal."""
         now, text, is_clone = self._clock.boottime(), str(error), error.cause == RefusalCause.CLONE
         self._seen = {text: seen for text, seen in self._seen.items() if seen.kept_until > now}

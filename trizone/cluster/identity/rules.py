@@ -10,7 +10,7 @@ from enum import StrEnum
 from operator import attrgetter
 
 from trizone.cluster.net.envelope import Envelope, Introduction
-from trizone.cluster.net.transport import RefusedError
+from trizone.cluster.net.transport import CallRefusedError
 from trizone.cluster.security.access import REGIONS, server_role
 
 
@@ -50,13 +50,13 @@ REMEDIES = {
 }
 
 
-def refusal(cause: RefusalCause, own: object, caller: object, finding: str) -> RefusedError:
+def refusal(cause: RefusalCause, own: object, caller: object, finding: str) -> CallRefusedError:
     """Return the error with which the process `own` refuses `caller`."""
-    return RefusedError(cause, f"{own} refuses {caller or 'a caller'}: {finding}. {REMEDIES[cause]}")
+    return CallRefusedError(cause, f"{own} refuses {caller or 'a caller'}: {finding}. {REMEDIES[cause]}")
 
 
 def check_envelope(own: Introduction, method: str, envelope: Envelope, name_of: Callable[[int], str]) -> None:
-    """Raise RefusedError unless the call is for this process, and from its cluster. `name_of` names a node."""
+    """Raise CallRefusedError unless the call is for this process, and from its cluster. `name_of` names a node."""
     sender = envelope.sender
     if sender is not None and method.startswith(REGIONS):
         _check_fork(own, sender)
@@ -72,7 +72,7 @@ def check_envelope(own: Introduction, method: str, envelope: Envelope, name_of: 
 
 
 def check_cluster(own: Introduction, sender: Introduction) -> None:
-    """Raise RefusedError if the two name different clusters. An empty history or launch fits any."""
+    """Raise CallRefusedError if the two name different clusters. An empty history or launch fits any."""
     if _CLUSTER(sender) == _CLUSTER(own):
         return
     if sender.cluster_id != own.cluster_id:

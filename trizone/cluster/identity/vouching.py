@@ -44,7 +44,7 @@ class Vouching:
         self._first_doubt_at: float | None = None
 
     async def check(self, sender: Introduction) -> None:
-        """Raise RefusedError if the sender follows another auto-admin."""
+        """Raise CallRefusedError if the sender follows another auto-admin."""
         if sender.leader_run in self._leader.own_runs:
             return
         own = self._transport.introduction()

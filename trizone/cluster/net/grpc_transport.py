@@ -37,8 +37,8 @@ from trizone.cluster.net.handler_tasks import HandlerTasks, guarded
 from trizone.cluster.net.listener import bind_failure
 from trizone.cluster.net.local_streams import LocalServer, LocalStream, connect
 from trizone.cluster.net.transport import (
+    CallRefusedError,
     Handlers,
-    RefusedError,
     Server,
     Stream,
     StreamHandler,
@@ -60,7 +60,7 @@ CHECKED = ".Checked"
 """Suffix of a method's name that releases without envelopes do not know, so that they serve nothing."""
 ENVELOPE_KEY = "trizone-envelope-bin"
 REFUSED = grpc.StatusCode.FAILED_PRECONDITION
-"""The status of a `RefusedError`. Its details are the cause, a space and the text."""
+"""The status of a `CallRefusedError`. Its details are the cause, a space and the text."""
 URGENT = ("Peer/Control",)
 """Methods with a TCP connection of their own, so that their messages never queue behind data."""
 LOOPBACK = ("127.", "localhost:")
@@ -247,7 +247,7 @@ class _Service(grpc.GenericRpcHandler):  # type: ignore[type-arg]
             await self._handlers.admit(method, None if encoded is None else msgspec.json.decode(encoded, type=Envelope))
         except msgspec.DecodeError:
             await context.abort(grpc.StatusCode.INVALID_ARGUMENT, "its envelope cannot be read")
-        except RefusedError as error:
+        except CallRefusedError as error:
             await context.abort(REFUSED, f"{error.cause} {error}")
 
     async def _offer(self, method: str, called: bytes) -> bytes:
@@ -440,10 +440,10 @@ class GrpcTransport:
         return f"/{method}", (*(self._caller.metadata(method) or ()), (ENVELOPE_KEY, msgspec.json.encode(to)))
 
     def _failed(self, address: str, code: grpc.StatusCode, details: str) -> None:
-        """Raise RefusedError if that is what a call's status means. Log a problem with the credentials."""
+        """Raise CallRefusedError if that is what a call's status means. Log a problem with the credentials."""
         if code is REFUSED:
             cause, _, text = details.partition(" ")
-            raise RefusedError(cause, text) from None
+            raise CallRefusedError(cause, text) from None
         self._caller.failed(address, code, details)
 
     async def close(self) -> None:

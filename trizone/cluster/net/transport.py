@@ -22,7 +22,7 @@ class CutOffError(TransportError):
     """An injected fault stopped the call. A handler may raise it to fail the call without a log entry."""
 
 
-class RefusedError(TransportError):
+class CallRefusedError(TransportError):
     """The peer has refused the call for its envelope, and has not executed it. The text is for the operator."""
 
     def __init__(self, cause: str, text: str) -> None:
@@ -80,7 +80,7 @@ class Handlers:
     unary: Mapping[str, UnaryHandler] = field(default_factory=dict)
     streams: Mapping[str, StreamHandler] = field(default_factory=dict)
     admit: Callable[[str, Envelope | None], Awaitable[None]] = _admit_all
-    """Runs before each call and stream, with its method and envelope, and may raise RefusedError."""
+    """Runs before each call and stream, with its method and envelope, and may raise CallRefusedError."""
 
 
 class Server(Protocol):
