@@ -56,7 +56,7 @@ class StrictRule(Enum):
     VARIABLE_WITHOUT_VERSION = (
         "0.5.0",
         "a variable in a policy whose `Version` is not `2012-10-17`",
-        "it is plain text; Trizone also applies a `Deny` with the variable filled in",
+        "it is plain text; Trizone also applies a `Deny`, and what an `Allow` excludes, with the variable filled in",
         "fills it in",
     )
 

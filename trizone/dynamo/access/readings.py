@@ -1,12 +1,14 @@
-"""Applies the strict rules that change what a policy means, so that no upgrade lifts a stored Deny.
+"""Applies the strict rules that change what a policy means, so that no upgrade lifts a stored restriction.
 
-A policy does not record the release that it was written for. So an Allow follows the rules in force, and a Deny holds
-both with and without each of them. A new rule of this kind needs only an entry in `READINGS`.
+A policy does not record the release that it was written for. So what an Allow grants follows the rules in force, and a
+Deny holds both with and without each of them. So do the exclusions of an Allow: its NotResource and its negated
+conditions. A new rule of this kind needs only an entry in `READINGS`.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator
+from dataclasses import replace
 from functools import lru_cache
 from typing import Final, NamedTuple
 
@@ -46,9 +48,21 @@ def in_force(policy: Policy, strict_rules: frozenset[StrictRule]) -> Policy:
     """Return the statements that a cluster with these rules evaluates for a policy."""
     for reading in READINGS:
         if reading.rule in strict_rules:
-            earlier_denies = [each for each in policy if each.deny and reading.read(each) != each]
-            policy = (*map(reading.read, policy), *earlier_denies)
+            policy = tuple(kept for each in policy for kept in _keeping_restrictions(each, reading.read(each)))
     return policy
+
+
+def _keeping_restrictions(earlier: Statement, later: Statement) -> Policy:
+    """Return the later reading of a statement, together with what the earlier one denies or excludes."""
+    if later == earlier:
+        return (later,)
+    if later.deny:
+        return (later, earlier)
+    resources = later.resources
+    if resources.inverted:
+        resources = replace(resources, texts=(*resources.texts, *earlier.resources.texts))
+    exclusions = (each for each in earlier.conditions if each.negated)
+    return (replace(later, resources=resources, conditions=(*later.conditions, *exclusions)),)
 
 
 def ambiguities(statement: Statement) -> Iterator[str]:

@@ -76,6 +76,26 @@ def test_a_deny_without_the_current_version_holds_under_either_reading(head, str
     assert not may_get(account_with(head | {"Statement": [allow(), in_account]}, strict), "eve")
 
 
+@both_positions(StrictRule.VARIABLE_WITHOUT_VERSION)
+@pytest.mark.parametrize("operator", ["StringNotEquals", "ForAllValues:StringNotLike", "StringNotEqualsIfExists"])
+def test_what_an_allow_without_a_version_excludes_stays_excluded(operator, strict):
+    others_items = allow(**{operator: {"dynamodb:LeadingKeys": "${aws:username}"}})
+    keys, expected = ("ada", "${aws:username}", "eve"), [False, not strict, True]
+    who = account_with({"Statement": others_items}, strict)
+    assert [may_get(who, key) for key in keys] == expected
+    of_table = json.dumps({"Statement": others_items | {"Principal": "*"}})
+    who = account_with({"Statement": []}, strict)
+    assert [may_get(who, key, resource_policy=of_table) for key in keys] == expected
+
+
+@both_positions(StrictRule.VARIABLE_WITHOUT_VERSION)
+@pytest.mark.parametrize(("table", "is_allowed"), [("Orders", False), ("Other", True)])
+def test_a_resource_that_an_allow_without_a_version_excludes_stays_excluded(table, is_allowed, strict):
+    excluded = PREFIX.replace("000000000000", "${aws:PrincipalAccount}") + table
+    statement = {"Effect": "Allow", "Action": "*", "NotResource": excluded}
+    assert may_get(account_with({"Statement": statement}, strict), "ada") == is_allowed
+
+
 def test_only_policies_whose_meaning_depends_on_the_rule_are_named():
     policies = {
         "old": json.dumps({"Statement": OWN_ITEMS}),
