@@ -60,8 +60,11 @@ def test_a_tier_passes_if_some_tests_ran_and_no_stage_failed(statuses, passes):
     assert has_passed([Finished("stage", status, []) for status in statuses]) == passes
 
 
-def test_a_tier_fails_if_every_test_was_skipped():
-    assert not has_passed([Finished("stage", 0, [Result("test", "skipped", 0), Result(COLLECTION, "", 0)])])
+def test_a_tier_fails_if_every_test_was_skipped_unless_it_allows_that():
+    skipped = Finished("stage", 0, [Result("test", "skipped", 0), Result(COLLECTION, "", 0)])
+    assert not has_passed([skipped])
+    assert has_passed([skipped], may_skip_all=True)
+    assert not has_passed([skipped._replace(status=1)], may_skip_all=True)
 
 
 def test_sigterm_ends_all_stages_and_fails_the_tier(tmp_path):

@@ -139,7 +139,8 @@ def main() -> int:
     if tests and (commands := list(repeating_commands(finished))):
         print("To repeat a failed test:", *commands, sep="\n  ")
     is_within_budget = calibration is None or _check_budget(options.tier, finished, calibration.slowness)
-    passed = has_passed(finished) and is_within_budget
+    # The only new test may need a program that this machine lacks.
+    passed = has_passed(finished, may_skip_all=options.tier == "new") and is_within_budget
     if passed and options.record_costs:
         record_costs(result for stage in finished for result in stage.results)
     print(verdict(finished, time.monotonic() - began, passed=passed))

@@ -18,12 +18,12 @@ def _latest(stages: Sequence[Finished]) -> list[Result]:
     return [result for result in by_test.values() if result.test != COLLECTION]
 
 
-def has_passed(stages: Sequence[Finished]) -> bool:
-    """Whether no stage failed, at least one had tests, and not all of those were skipped."""
+def has_passed(stages: Sequence[Finished], *, may_skip_all: bool = False) -> bool:
+    """Whether no stage failed, at least one had tests, and not all of those were skipped, unless they may be."""
     statuses = {stage.status for stage in stages}
     outcomes = {result.outcome for result in _latest(stages)}
     had_tests = 0 in statuses or "passed" in outcomes
-    return statuses <= {0, NOTHING_SELECTED} and had_tests and outcomes != {"skipped"}
+    return statuses <= {0, NOTHING_SELECTED} and had_tests and (may_skip_all or outcomes != {"skipped"})
 
 
 def was_interrupted(stages: Sequence[Finished]) -> bool:
