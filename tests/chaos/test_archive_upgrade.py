@@ -18,6 +18,8 @@ from trizone.cluster.objects.folder import FolderStore
 from trizone.operator_tools.backup.verify import ArchiveCheck
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(900)]
+JOBS_TIMEOUT_S = 240
+"""A round of three jobs takes up to 20 s of CPU, and other clusters may leave it a fraction of a core."""
 
 
 @pytest.mark.parametrize("roles", [("autoadmin", "storagenode", "router"), ("router", "storagenode", "autoadmin")])
@@ -86,7 +88,8 @@ async def test_imports_restores_and_backfills_go_on_through_an_upgrade_to_sorted
             return table in (await client.call("ListTables", {}))["TableNames"]
 
         async def counted(table: str, **index: str) -> int:
-            await eventually_async(partial(has_ended, "DescribeTable", {"TableName": table}), f"{table} is filled")
+            is_filled = partial(has_ended, "DescribeTable", {"TableName": table})
+            await eventually_async(is_filled, f"{table} is filled", timeout=JOBS_TIMEOUT_S)
             request, found = {"TableName": table, "Select": "COUNT", **index}, 0
             while "LastEvaluatedKey" in (page := await client.call("Scan", request)):
                 request["ExclusiveStartKey"], found = page["LastEvaluatedKey"], found + page["Count"]
