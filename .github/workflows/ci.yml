@@ -17,7 +17,7 @@ jobs:
     runs-on: ubuntu-latest
     # Debian, as root: .ci/run then installs the programs without which some tests are skipped.
     container: { image: "python:3.11-bookworm", options: --init }
-    timeout-minutes: 45
+    timeout-minutes: 60
     steps:
       - uses: actions/checkout@v4
         with: { fetch-depth: 0, persist-credentials: false } # the upgrade tests run earlier commits

@@ -32,7 +32,7 @@ EXPENSIVE_STANDARD_TESTS = {
 BUDGETS = {
     "standard": Budget(total_s=400, test_s=8, exceptions=EXPENSIVE_STANDARD_TESTS),
     # It also has each mutant's short run, the last release's tests, and one case of each cheap function.
-    "extended": Budget(total_s=1200, test_s=45, exceptions={"tests/integration/console/test_pages.py": 75}),
+    "extended": Budget(total_s=1000, test_s=45, exceptions={"tests/integration/console/test_pages.py": 75}),
 }
 
 

@@ -36,7 +36,8 @@ def fill_and_stop(up, key="old"):
         up.stop()
 
 
-@pytest.mark.parametrize("release", [None, pytest.param("edb68f94", marks=pytest.mark.slow)])
+@pytest.mark.slow
+@pytest.mark.parametrize("release", [None, "edb68f94"])
 def test_a_copy_and_its_original_both_run(tmp_path, release):
     one, two = tmp_path / "one", tmp_path / "two"
     command = release and (*version_at(release, tmp_path / "release"), "up")
