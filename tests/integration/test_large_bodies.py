@@ -77,6 +77,7 @@ CASES = {
     "cloudformation escapes": (("POST /", FORM), lambda: filled(VALIDATE + "TemplateBody=", "%23")),
     "cloudformation largest": (("POST /", FORM), lambda: (VALIDATE + "TemplateBody=" + "%23" * (1 << 20)).encode()),
     "cloudformation fields": (("POST /", FORM), lambda: filled(VALIDATE, "a=&")),
+    "sts fields": (("POST /", FORM), lambda: filled("Action=GetCallerIdentity&Version=2011-06-15&", "a=&")),
 }
 
 

@@ -16,7 +16,7 @@ from trizone.api.shapes.validation import compile_service
 from trizone.cluster.runtime.imports import LazyMapping
 from trizone.router.access.permissions import request_tags
 from trizone.router.apis.cloudformation import names
-from trizone.router.apis.cloudformation.protocol import QueryProtocol
+from trizone.router.apis.cloudformation.protocol import CloudFormationProtocol
 from trizone.router.apis.cloudformation.shapes import INPUTS, SERVICE
 from trizone.router.core.access_request import AccessRequest, Need
 from trizone.router.core.api import Api, OperationSpec, deferred
@@ -66,7 +66,7 @@ async def _on_stored_stack(access: AccessRequest, body: dict[str, Any], context:
 
 CLOUDFORMATION = Api(
     "cloudformation",
-    QueryProtocol(),
+    CloudFormationProtocol(),
     compile_service(SERVICE, PREFIX),
     LazyMapping(INPUTS, _spec),
 )

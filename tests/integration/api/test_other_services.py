@@ -20,7 +20,7 @@ def cluster():
     ("client", "operation", "members", "named"),
     [
         ("resourcegroupstaggingapi", "get_resources", {}, "tagging (ResourceGroupsTaggingAPI_20170126.GetResources)"),
-        ("sts", "get_caller_identity", {}, "sts"),
+        ("sts", "get_session_token", {}, "sts"),
         ("s3", "list_buckets", {}, "s3"),
         ("s3", "put_object", {"Bucket": "files", "Key": "a", "Body": b"text"}, "s3"),
         ("scheduler", "list_schedules", {}, "scheduler"),
@@ -56,7 +56,7 @@ def test_a_proxy_may_sign_the_health_check_and_dynamodbs_requests_for_its_own_se
 
 
 def test_a_clients_text_is_never_markup(cluster):
-    assert b"<b>" not in sent(cluster.endpoint, "sts", b"", **{"X-Amz-Target": "<b>"}) + sent(
+    assert b"<b>" not in sent(cluster.endpoint, "iam", b"", **{"X-Amz-Target": "<b>"}) + sent(
         cluster.endpoint, "<b>", b""
     )
 

@@ -44,6 +44,7 @@ def given(kind):
 
 TABLES, STACKS, MAPPINGS = each("tables", "TableName"), each("stacks", "StackName"), each("mappings", "UUID")
 REQUESTS = {
+    "sts": {"GetCallerIdentity": once()},
     "dynamodb": {
         "DescribeBackup": each("backups", "BackupArn"),
         "DescribeBulkOperation": each("bulk operations", "BulkOperationArn"),
