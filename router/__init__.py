@@ -11,6 +11,7 @@ The folders are layers, listed here from the lowest. Each imports only those bef
 
 - `core/`: the types that all share.
 - `queueing/`: the order in which requests start, and overload.
+- `forwarding/`: requests that are signed for another region.
 - `jobs/`: long background tasks.
 - `reads/`: key ranges, pages, and the waits for indexes and for the journals of strongly consistent tables.
 - `tables/`: finding and changing tables in the catalog.

@@ -247,6 +247,11 @@ class Gateway:
             assert caller is not None
             self.guard.authorize(caller, operation, body, final=True, replica=replica)
 
+    def refuse(self, received: HttpRequest, respond: Respond, error: ApiError) -> None:
+        """Answer a request that this region does not serve with the error, in the protocol of its API."""
+        protocols = (api.protocol for api in self._apis if api.protocol.resolve(received) is not None)
+        respond(next(protocols, FALLBACK_PROTOCOL).encode_error(error, next(self._request_ids), self.arns))
+
     def abandon(self, received: HttpRequest) -> None:
         """Give up the reads and single writes of an unanswered request whose client has gone.
 

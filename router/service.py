@@ -18,6 +18,7 @@ from importlib import import_module
 from trizone.api.http.buffers import UnsentReplies
 from trizone.api.http.cross_origin import ANY, CrossOrigin
 from trizone.api.http.limits import Limits
+from trizone.api.http.messages import Handle, HttpRequest
 from trizone.api.http.server import HttpServer
 from trizone.cluster.archive.keys import Unlock, unlock_with
 from trizone.cluster.blocks.scratch import Scratch
@@ -215,7 +216,6 @@ class Router:
             admin_routes=(*routes, dax_route(context, self.guard), AdminRoute(traffic.PATH, self._traffic.serve)),
             amend_plain=partial(health_answer, keeps_root=keeps_root) if image_start or not keeps_root else None,
         )
-        self.abandon = self._gateway.abandon
         # Users of the image may expect separate tables for each access key, as in DynamoDB Local, and get a warning.
         watches_keys = image_start in (PLAIN, IMITATES) and self.guard is None
         self.limits = Limits(
@@ -227,18 +227,29 @@ class Router:
         cross_origin = CrossOrigin([ANY] if settings.auth == "enforce" else settings.page_origins)
         self.replies = replies or UnsentReplies()
         wait_seconds = WAIT_SHARE * min(settings.retry_seconds, REQUEST_TIMEOUT_MAX_S)
-        self.queue = RequestQueue(
-            cross_origin.guarding(watching_keys(self._gateway.handle) if watches_keys else self._gateway.handle),
-            clock,
-            lambda: self.executor.outstanding,
-            self.replies,
-            weights=LazyMapping(self._gateway.targets, lambda target: self._gateway.targets[target].spec.weight),
-            steps=context.steps,
-            wait_seconds=wait_seconds,
-            body_max=settings.max_body,
-        )
+        weights = LazyMapping(self._gateway.targets, lambda target: self._gateway.targets[target].spec.weight)
+
+        def new_queue(handle: Handle, calls: Callable[[], int]) -> RequestQueue:
+            return RequestQueue(
+                cross_origin.guarding(handle),
+                clock,
+                calls,
+                self.replies,
+                weights=weights,
+                steps=context.steps,
+                wait_seconds=wait_seconds,
+                body_max=settings.max_body,
+            )
+
+        handle = watching_keys(self._gateway.handle) if watches_keys else self._gateway.handle
+        self.queue = new_queue(handle, lambda: self.executor.outstanding)
+        self._routing = None
+        if set(settings.regions) - {settings.region}:
+            from trizone.router.forwarding.routing import RegionRouting
+
+            self._routing = RegionRouting(settings, self.queue.add, self._gateway.refuse, new_queue)
         self._http = HttpServer(
-            self.queue.add,
+            self.queue.add if self._routing is None else self._routing.handle,
             clock,
             headers_max=settings.max_headers,
             body_max=settings.max_body,
@@ -271,6 +282,12 @@ class Router:
             rules_in_force(is_strict=self._settings.strict),
         )
         return Guard(mode, credentials, self._settings.region, clock.signing_time, lambda: self.catalog.topology)
+
+    def abandon(self, request: HttpRequest) -> None:
+        """Give up an unanswered request whose client has gone."""
+        self._gateway.abandon(request)
+        if self._routing is not None:
+            self._routing.abandon(request)
 
     @property
     def ready(self) -> bool:
@@ -353,6 +370,8 @@ class Router:
         self._listeners = []
         await self.triggers.close()  # first, because that ends the long polls among the requests
         await self._http.close(FINISH_SECONDS)
+        if self._routing is not None:
+            await self._routing.close()
         await self._background.stop()
         await self.jobs.close()
         await self.reachability.close()

@@ -44,6 +44,8 @@ EXAMPLES: dict[str, object] = {
     "tls_authorities": "certs/ca.pem",
     "archive": "file:///mnt/archive",
     "region_archives": ["eu-west-1=file:///mnt/archive-eu"],
+    "region_endpoints": ["eu-west-1=https://dynamodb-eu.internal:8000"],
+    "region_authorities": "certs/ca-eu.pem",
     "s3_endpoint": "http://s3.internal:8333",
     "s3_access_key_id": "trizone",
     "s3_secret_access_key": "use-the-key-secret",

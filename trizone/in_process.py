@@ -85,7 +85,8 @@ class Cluster:
             checked.
         settings: Those settings of docs/running/configuration.md that a client can observe: `ROUTER_SETTINGS`,
             `NODE_SETTINGS`, `ADMIN_SETTINGS` and, with `dax`, `DAX_SETTINGS`.
-        other_regions: Each is a further such cluster, for global tables.
+        other_regions: Each is a further such cluster, for global tables. `endpoint` also serves the requests that are
+            signed for them. See docs/using/one-endpoint.md.
         seed: A folder with the tables that the cluster has after `start` and `reset`.
         encrypt: True encrypts all tables with a temporary key. A path names a file from `trizone key create`.
         dax: Whether to start a cache for DAX clients in `region`.
@@ -152,6 +153,7 @@ class Cluster:
         self._thread: threading.Thread | None = None
         self._started: Future[str] = Future()
         self._addresses: dict[str, str] = {}
+        self._regions_token = SystemRandom().bytes(16).hex()
         self._command_lock = asyncio.Lock()
         self._stack = contextlib.AsyncExitStack()
         self._reporting = contextlib.ExitStack()
@@ -468,6 +470,14 @@ class Cluster:
         self._all_services = [await self._start_region(region, network) for region in self.regions]
         self._services = self._all_services[0]
 
+    def _forwarding_settings(self, region: str) -> dict[str, Any]:
+        """Return the settings of a region's router with which the first region's endpoint serves all regions."""
+        return {
+            "forward_regions": "except-us-east-1" if region == self.region else "off",
+            "region_endpoints": tuple(f"{name}=http://{address}" for name, address in self._addresses.items()),
+            "regions_token": self._regions_token,
+        }
+
     async def _start_region(self, region: str, network: MemoryNetwork) -> Services:
         peers = tuple(f"{other}=replicator.{other}:7000" for other in self.regions if other != region)
         replicator = {"listen": f"replicator.{region}:7000", "peers": peers, "exchange_interval": EXCHANGE_INTERVAL_S}
@@ -480,6 +490,7 @@ class Cluster:
             auto_admins=self._auto_admins,
             credentials=self._credentials,
             router_settings={
+                **(self._forwarding_settings(region) if peers else {}),
                 **self._router_settings,
                 "own_listen": self._addresses[region],
                 "replicators": replicators,

@@ -50,8 +50,8 @@ LAYERS = {
     "trizone.cluster": "wire system runtime catalog security objects net identity encryption archive timekeeping "
     "clients monitoring faults requests blocks consumer",
     "trizone.api": "http shapes partiql tables scaling stacks",
-    "trizone.router": "core queueing jobs reads tables transactions streams backups transfers items access regions "
-    "triggers stacks apis admin faults",
+    "trizone.router": "core queueing forwarding jobs reads tables transactions streams backups transfers items "
+    "access regions triggers stacks apis admin faults",
     "trizone.storagenode": "core log storage state connections vectors capacity space replicas impairment snapshots "
     "splits upkeep feeds serving control",
     "trizone.autoadmin": "catalog consensus plans admission archive calls splits",

@@ -24,6 +24,7 @@ ACCOUNT = r"^[0-9]{12}\Z"
 ARCHIVE = r"^(file:///[^\x00]+|s3://[a-zA-Z0-9][\w.-]+(/\w[\w.-]*)*/?)?\Z"
 REGION_ARCHIVE = r"^[^\s=]+=(file:///[^\x00-\x1f]+|s3://[a-zA-Z0-9][\w.-]+(/\w[\w.-]*)*/?)\Z"
 ENDPOINT = r"^(https?://[a-zA-Z0-9_.:\[\]-]+(/[a-zA-Z0-9_./-]*)?)?\Z"
+REGION_ENDPOINT = r"^[^\s=]+=(https?://[a-zA-Z0-9_.:\[\]-]+/?|file:///[^\x00-\x1f]+)\Z"
 FORK = r"^([a-z0-9-]+(\.[a-z0-9-]+)*)?\Z"
 WORD = r"^[!-~]*\Z"
 DEFAULT_ACCOUNT_ID = "000000000000"
@@ -32,6 +33,7 @@ FORMS = {
     ARCHIVE: "file:///folder or s3://bucket/prefix",
     REGION_ARCHIVE: "region=file:///folder or region=s3://bucket/prefix",
     ENDPOINT: "http(s)://host:port",
+    REGION_ENDPOINT: "region=http(s)://host:port or region=file:///folder",
     FORK: "a-z, 0-9 and dashes, with a dot before each further fork",
     WORD: "ASCII without spaces",
     HOST_PORT: "host:port",
@@ -367,6 +369,15 @@ class RouterSettings(Settings, frozen=True, kw_only=True, forbid_unknown_fields=
     """Addresses of this region's replicators. Tables with strong consistency and `trizone regions status` need them."""
     region_archives: tuple[Annotated[str, Meta(pattern=REGION_ARCHIVE)], ...] = ()
     """The archives of other regions, each as region=URL, for restores from them. A shared archive needs no entry."""
+    forward_regions: Literal["off", "except-us-east-1", "on"] = "off"
+    """Whether a request that is signed for another of the `regions` is [served there](../using/one-endpoint.md).
+    Otherwise it stays here, with a warning. The first region of a new local cluster gets "except-us-east-1"."""
+    region_endpoints: tuple[Annotated[str, Meta(pattern=REGION_ENDPOINT)], ...] = ()
+    """Where requests are forwarded to, each as region=URL. `trizone up` names the folders of all regions instead."""
+    region_authorities: str = ""
+    """File with the authorities (PEM) of `region_endpoints`, besides the system's and `https_certificate` itself."""
+    regions_token: str = ""
+    """The replicators' secret, with which routers vouch for a forwarded request's client. Empty: `join_token`."""
     lambda_endpoint: Annotated[str, Meta(pattern=ENDPOINT)] = ""
     """The server with Lambda's Invoke API that event source mappings call. Empty: this router runs no mappings."""
     kinesis_endpoint: Annotated[str, Meta(pattern=ENDPOINT)] = ""
@@ -410,6 +421,8 @@ def check_settings(settings: Settings) -> None:
     _check_ports(settings)
     _check_services(settings)
     _check_whole_numbers(settings)
+    if isinstance(settings, RouterSettings):
+        _check_region_endpoints(settings)
     for name in ("join_token", "regions_token"):
         if 0 < len(getattr(settings, name, "")) < JOIN_TOKEN_CHARACTERS_MIN:
             raise SettingsError(f"{name} is too short: it has at least {JOIN_TOKEN_CHARACTERS_MIN} characters.")
@@ -480,6 +493,17 @@ def _check_services(settings: Settings) -> None:
         raise SettingsError("Set either encryption_key_file or kms_endpoint.")
     if settings.s3_access_key_id and settings.s3_ambient_credentials:
         raise SettingsError("Set either s3_access_key_id or s3_ambient_credentials.")
+
+
+def _check_region_endpoints(settings: RouterSettings) -> None:
+    named = set()
+    for entry in settings.region_endpoints:
+        region, _, url = entry.partition("=")
+        if region in named:
+            raise SettingsError(f"region_endpoints names {region} twice.")
+        if url.startswith("http") and not _has_host_and_port(url):
+            raise SettingsError(f"region_endpoints has a wrong host or port: {url}.")
+        named.add(region)
 
 
 def _check_ports(settings: Settings) -> None:

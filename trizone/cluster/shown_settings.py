@@ -13,17 +13,17 @@ from typing import Final
 HIDDEN: Final = "(hidden)"
 _NAMES: Final = ("account_id", "cluster_id", "dax_cluster_name", "fork", "kms_default_key", "launch_id", "name", "zone")
 _REGIONS: Final = ("fork_regions", "region", "regions", "s3_region")
-_CHOICES: Final = ("auth", "faults", "leaders", "log_format", "log_level", "throttling")
+_CHOICES: Final = ("auth", "faults", "forward_regions", "leaders", "log_format", "log_level", "throttling")
 _ADDRESSES: Final = (
     *("advertise", "dax_advertise", "listen", "metrics_listen", "own_listen"),
     *("auto_admins", "peers", "replicators", "seeds"),
 )
 _URLS: Final = (
-    *("archive", "console_url", "page_origins", "region_archives"),
+    *("archive", "console_url", "page_origins", "region_archives", "region_endpoints"),
     *("kinesis_endpoint", "kms_endpoint", "lambda_endpoint", "router_endpoint", "s3_endpoint"),
 )
 _PATHS: Final = (
-    *("credentials_file", "data", "encryption_key_file", "key_file", "router_authorities"),
+    *("credentials_file", "data", "encryption_key_file", "key_file", "region_authorities", "router_authorities"),
     *("dax_certificate", "dax_key", "https_certificate", "https_key", "tls_authorities", "tls_certificate", "tls_key"),
 )
 """These name files. The files themselves are never read for a report."""

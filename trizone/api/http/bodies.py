@@ -73,7 +73,7 @@ def encode(answer: HttpResponse, request: Mapping[bytes, bytes], preamble: bytes
 def compressed(answer: HttpResponse, request: Mapping[bytes, bytes]) -> Steps[HttpResponse]:
     """Compress a large response in steps ahead of `encode`, if a request with these headers accepts that."""
     coding = accepted_coding(request.get(FIRST_ACCEPT_ENCODING, request.get(b"accept-encoding", b"identity")))
-    if coding is None:
+    if coding is None or answer.is_compressed:
         return answer
     body = yield from compress_in_steps(answer.body, coding)
     return replace(answer, body=body, lines=answer.lines + _CODING_LINE % coding, is_compressed=True)

@@ -23,6 +23,8 @@ STRICT_HEADER = "x-trizone-strict"
 """Tells clients, in the response to `GET /`, that the setting `strict` is on. They apply some of its rules."""
 HEALTH_HEADER = "x-trizone-health"
 """Asks for status 200 from `GET /` even where the router imitates DynamoDB Local."""
+OWN_REGION_HEADER = "x-trizone-own-region"
+"""Asks a router to serve the request in its own region, for whichever region it is signed."""
 NOT_FOUND_BODY = b"<UnknownOperationException/>\n"
 
 

@@ -20,11 +20,15 @@ READ_BYTES: Final = 1 << 18
 
 
 class HttpError(Exception):
-    """No valid answer came. `past_limit`: the server took too long, or sent too much."""
+    """No valid answer came. `past_limit`: the server took too long, or sent too much.
 
-    def __init__(self, text: str, *, past_limit: bool = False) -> None:
+    Unless `was_sent`, the server has not seen the request.
+    """
+
+    def __init__(self, text: str, *, past_limit: bool = False, was_sent: bool = True) -> None:
         super().__init__(text)
         self.past_limit = past_limit
+        self.was_sent = was_sent
 
 
 class HttpAnswer(NamedTuple):
@@ -100,7 +104,7 @@ class HttpClient:
                 return _HttpStreams(*await asyncio.open_connection(*self._address, ssl=self._tls, limit=READ_BYTES))
         except (OSError, UnicodeError) as error:
             reason = getattr(error, "strerror", "") or str(error) or "no connection in time"
-            raise HttpError(f"{self.url} cannot be reached: {reason}") from None
+            raise HttpError(f"{self.url} cannot be reached: {reason}", was_sent=False) from None
 
 
 class _Response:

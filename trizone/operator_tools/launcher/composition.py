@@ -45,12 +45,13 @@ REPLICATOR = "replicator"
 @dataclass(frozen=True)
 class RegionPlan:
     """A cluster's multi-region settings: all region names, its replicator's address, and the other replicators in the
-    format of `ReplicatorSettings.peers`.
+    format of `ReplicatorSettings.peers`. With `forwards`, its endpoint also serves the other regions.
     """
 
     names: tuple[str, ...]
     listen: str
     peers: tuple[str, ...]
+    forwards: bool
 
 
 @dataclass(frozen=True)
@@ -161,6 +162,8 @@ def compose(
             credentials_file=access.credentials_file,
             regions=region_names,
             replicators=() if regions is None else (regions.listen,),
+            forward_regions="except-us-east-1" if regions is not None and regions.forwards else "off",
+            region_endpoints=tuple(f"{each}={(data.parent / each).resolve().as_uri()}" for each in region_names),
             region_archives=tuple(
                 f"{other}={(data.absolute().parent / other / 'archive').as_uri()}"
                 for other in region_names

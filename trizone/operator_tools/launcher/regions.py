@@ -11,6 +11,7 @@ from __future__ import annotations
 
 import asyncio
 import fcntl
+import json
 from collections.abc import Callable, Sequence
 from contextlib import ExitStack
 from dataclasses import dataclass, replace
@@ -79,14 +80,15 @@ def _launcher(stack: ExitStack, path: Path, name: str, options: UpOptions, found
         options = replace(options, seed=None, stack=())
     if options.ephemeral:
         options = options.with_temporary_key(path / f"{name}.key")
-    return Launcher(directory, load_or_bootstrap(directory, options), options, holder, plan_of(name, found))
+    plan = plan_of(name, found, forwards=position == 0 and _has_one_endpoint(path))
+    return Launcher(directory, load_or_bootstrap(directory, options), options, holder, plan)
 
 
-def plan_of(name: str, found: dict[str, RegionPorts]) -> RegionPlan:
+def plan_of(name: str, found: dict[str, RegionPorts], *, forwards: bool) -> RegionPlan:
     """Return a region's settings for reaching the other regions."""
     addresses = {region: f"{ports.HOST}:{each.replicator}" for region, each in found.items()}
     peers = tuple(f"{region}={address}" for region, address in addresses.items() if region != name)
-    return RegionPlan(tuple(found), addresses[name], peers)
+    return RegionPlan(tuple(found), addresses[name], peers, forwards)
 
 
 async def _run(launchers: Sequence[Launcher], options: UpOptions, on_ready: Callable[[], None]) -> int:
@@ -119,6 +121,16 @@ async def _greet(launchers: Sequence[Launcher], options: UpOptions, on_ready: Ca
 # --- regions.json ---
 
 
+def _has_one_endpoint(path: Path) -> bool:
+    """Return whether the first region's endpoint serves all regions by default. regions.json must be valid or missing.
+
+    It does not in a folder of version 0.5.0 or older, whose clients may have stored their data with any signature.
+    """
+    if not (path / REGIONS_FILE).exists():
+        return not any(path.glob("*/cluster.json"))
+    return json.loads((path / REGIONS_FILE).read_bytes()).get("one_endpoint") is True
+
+
 def region_ports(path: Path, names: Sequence[str], endpoint: int) -> dict[str, RegionPorts]:
     """Return the ports of all regions in the order of `names`, and save the replicators' in regions.json.
 
@@ -136,7 +148,8 @@ def region_ports(path: Path, names: Sequence[str], endpoint: int) -> dict[str, R
         chosen = ports.choose({name: ("replicator",) for name in names if name not in running}, taken, shared=True)
         # `names` come first, because commands use the first region in the file.
         replicators = {name: chosen[name]["replicator"] for name in (*names, *chosen)}
-        write_json(path / REGIONS_FILE, {"format": REGIONS_FORMAT, "replicators": replicators})
+        content = {"format": REGIONS_FORMAT, "replicators": replicators, "one_endpoint": _has_one_endpoint(path)}
+        write_json(path / REGIONS_FILE, content)
     return {
         name: RegionPorts(endpoint + number if endpoint else 0, replicators[name]) for number, name in enumerate(names)
     }

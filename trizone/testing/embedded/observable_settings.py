@@ -17,6 +17,7 @@ ROUTER_SETTINGS = (
     "capture_values",
     "index_wait_seconds",
     "retry_seconds",
+    "forward_regions",
     "archive",
     "export_needs_recovery",
     "incremental_export_seconds_min",

@@ -22,6 +22,7 @@ from typing import Any, Final, TypeAlias
 
 import orjson
 
+from trizone.api.http.messages import OWN_REGION_HEADER
 from trizone.cluster.security.signing import SigningKey, signed_headers
 from trizone.cluster.security.sigv4 import SERVICE
 from trizone.dynamo.backoff import Backoff
@@ -60,6 +61,8 @@ class DynamoClient:
     outage_timeout_s = math.inf
     """A call also gives up if it still fails this long after its first failure."""
     throttled_delay_max_s = 0.5
+    unsigned_headers: Mapping[str, str] = {OWN_REGION_HEADER: "1"}
+    """A command's admin routes act on the router's region, so its other calls must too, whatever AWS_REGION says."""
 
     def __init__(self, endpoint: Endpoint, variables: Mapping[str, str] = {}, *, interactive: bool = False) -> None:
         self.endpoint = endpoint
@@ -249,7 +252,7 @@ class DynamoClient:
         """
         if key := signing_key_in(ChainMap(dict(self.variables), os.environ), service):
             headers = signed_headers(key, time.time(), method, path, {"host": self.endpoint.address, **headers}, body)
-        connection.request(method, path, body or None, headers)
+        connection.request(method, path, body or None, {**headers, **self.unsigned_headers})
         response = connection.getresponse()
         content = response.read()
         # The checksum covers the bytes as they were sent. http.client asks for no compression, and undoes none.

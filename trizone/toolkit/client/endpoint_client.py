@@ -48,6 +48,7 @@ class EndpointClient(DynamoClient):
     failures_max = 6
     outage_timeout_s = 35.0  # a silent server takes the whole timeout for each attempt
     throttled_delay_max_s = DELAY_MAX_S
+    unsigned_headers: Mapping[str, str] = {}  # as with an SDK, the identity chooses the region
 
     def __init__(
         self,

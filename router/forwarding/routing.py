@@ -1,0 +1,106 @@
+"""Decides in which region each request is served, before it enters a queue."""
+
+from __future__ import annotations
+
+import logging
+import re
+from collections.abc import Callable
+from typing import Final
+
+from trizone.api.http.messages import OWN_REGION_HEADER, Handle, HttpRequest, Respond
+from trizone.cluster.settings import RouterSettings
+from trizone.router.forwarding.endpoints import endpoint_of
+from trizone.router.forwarding.envelope import PATH, ForwardingError, unwrap_request, wrap_refusal, wrap_response
+from trizone.router.forwarding.forwarder import Refuse, RegionForwarder
+from trizone.router.queueing.request_queue import RequestQueue
+
+SDK_DEFAULT_REGION: Final = "us-east-1"
+"""Programs that choose their region by its port often sign for this one."""
+
+_SCOPE: Final = re.compile(rb"/([^/]+)/[^/]+/aws4_request")
+_log = logging.getLogger(__name__)
+
+
+def signed_region(request: HttpRequest) -> bytes:
+    """Return the region in the signature of the request or of its URL, or b"" if there is none. Nothing is verified."""
+    signature = request.headers.get(b"authorization") or request.target.replace(b"%2F", b"/").replace(b"%2f", b"/")
+    found = _SCOPE.search(signature)
+    return found[1] if found else b""
+
+
+def _is_for_this_router(request: HttpRequest) -> bool:
+    """Return whether this is an admin route, the health check, or a call of a command that also uses those."""
+    is_health_check = request.method != b"POST" and request.target == b"/"
+    return is_health_check or request.target.startswith(b"/trizone/") or OWN_REGION_HEADER.encode() in request.headers
+
+
+class RegionRouting:
+    """The HTTP server's handler in a router that has other regions. `serve_here` takes this region's requests.
+
+    `new_queue` makes a queue for a handler and for a function that counts its calls in flight.
+    """
+
+    def __init__(
+        self,
+        settings: RouterSettings,
+        serve_here: Handle,
+        refuse: Refuse,
+        new_queue: Callable[[Handle, Callable[[], int]], RequestQueue],
+    ) -> None:
+        self._settings = settings
+        self._serve_here = serve_here
+        self._token = settings.regions_token or settings.join_token
+        self._folder = endpoint_of(settings.region, settings).folder
+        self._forwarders: list[RegionForwarder] = []
+        self._handlers: dict[bytes, Handle] = {}  # by region; all other requests are served here
+        mode = settings.forward_regions
+        for region in sorted(set(settings.regions) - {settings.region}):
+            if mode == "off" or (mode == "except-us-east-1" and region == SDK_DEFAULT_REGION):
+                self._handlers[region.encode()] = self._warn_once
+            else:
+                forwarder = RegionForwarder(region, settings, self._token, refuse)
+                self._forwarders.append(forwarder)
+                self._handlers[region.encode()] = new_queue(forwarder.handle, forwarder.count_in_flight).add
+
+    def handle(self, request: HttpRequest, respond: Respond) -> None:
+        """Pass the request to the queue of its region."""
+        if request.target == PATH:
+            self._accept(request, respond)
+        elif (handler := self._handlers.get(signed_region(request))) and not _is_for_this_router(request):
+            handler(request, respond)
+        else:
+            self._serve_here(request, respond)
+
+    def abandon(self, request: HttpRequest) -> None:
+        """Give up a request whose client has gone, if it is being forwarded."""
+        for forwarder in self._forwarders:
+            forwarder.abandon(request)
+
+    async def close(self) -> None:
+        """Stop forwarding."""
+        for forwarder in self._forwarders:
+            await forwarder.close()
+
+    def _accept(self, request: HttpRequest, respond: Respond) -> None:
+        """Serve a request that another region's router has forwarded, or refuse it. It is never passed on."""
+        try:
+            if self._settings.auth != "off" and not self._token:  # a client could choose the address that policies see
+                raise ForwardingError("its routers check signatures, so they need a regions_token")
+            unwrap_request(request, self._settings.region, self._folder, self._token)
+        except ForwardingError as error:
+            request.leave_intake()
+            respond(wrap_refusal(error))
+        else:
+            self._serve_here(request, lambda answer: respond(wrap_response(answer)))
+
+    def _warn_once(self, request: HttpRequest, respond: Respond) -> None:
+        """Handle another region's request here, and log a warning for the first one of that region."""
+        region = signed_region(request)
+        del self._handlers[region]
+        _log.warning(
+            "A request that is signed for %s came to the endpoint of %s, and is handled in that region. "
+            'To serve requests where they are signed for, set forward_regions to "on"; see docs/using/one-endpoint.md.',
+            region.decode(),
+            self._settings.region,
+        )
+        self._serve_here(request, respond)
