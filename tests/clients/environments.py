@@ -48,8 +48,8 @@ CLIENTS = (
     Client("langgraph", "langgraph_store.py", python=("langgraph-checkpoint-aws",)),
     Client("haystack", "haystack_store.py", python=("dynamodb-haystack",)),
     Client("dynamodb-admin", "dynamodb_admin.py", node=("dynamodb-admin",)),
-    Client("opentofu", "opentofu.sh", conda=("opentofu", "terraform-provider-aws")),
 )
+OPENTOFU = Client("opentofu", "opentofu.sh", conda=("opentofu", "terraform-provider-aws"))
 
 
 class NotHereError(Exception):

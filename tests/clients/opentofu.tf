@@ -1,25 +1,4 @@
-terraform {
-  required_providers {
-    aws = { source = "registry.terraform.io/hashicorp/aws" }
-  }
-}
-
-variable "endpoint" { type = string }
 variable "changed" { default = false }
-
-provider "aws" {
-  region                      = "us-east-1"
-  access_key                  = "any"
-  secret_key                  = "any"
-  skip_credentials_validation = true
-  skip_metadata_api_check     = true
-  skip_requesting_account_id  = true
-  endpoints {
-    dynamodb       = var.endpoint
-    appautoscaling = var.endpoint
-    lambda         = var.endpoint
-  }
-}
 
 resource "aws_dynamodb_table" "orders" {
   name             = "opentofu-orders"
@@ -36,6 +15,9 @@ resource "aws_dynamodb_table" "orders" {
   ttl {
     attribute_name = "expires"
     enabled        = true
+  }
+  server_side_encryption { # the provider asks KMS for the default key
+    enabled = true
   }
   point_in_time_recovery {
     enabled = true
@@ -108,6 +90,18 @@ resource "aws_lambda_event_source_mapping" "options" {
       filter { pattern = jsonencode({ eventName = ["INSERT"] }) }
     }
   }
+}
+
+resource "aws_cloudformation_stack" "shop" {
+  name = "shop"
+  template_body = jsonencode({ Resources = { Carts = {
+    Type = "AWS::DynamoDB::Table"
+    Properties = {
+      BillingMode          = "PAY_PER_REQUEST"
+      KeySchema            = [{ AttributeName = "id", KeyType = "HASH" }]
+      AttributeDefinitions = [{ AttributeName = "id", AttributeType = "S" }]
+    }
+  } } })
 }
 
 output "recovery" {

@@ -129,7 +129,7 @@ def running(*arguments: str) -> Iterator[Up]:
                 up.process.wait()
 
 
-def isolated(script, folder):
+def isolated(script, folder, timeout=280):
     """Run a shell script with a network, mounts and processes of its own."""
     unshare = ["unshare", "--net", "--mount", "--pid", "--kill-child", "--mount-proc"]
     tools = all(map(shutil.which, ("unshare", "ip", "setpriv")))
@@ -138,7 +138,7 @@ def isolated(script, folder):
     script = f'trizone() {{ "$PYTHON" -m trizone "$@"; }}; ip link set lo up; {script}'
     environment = {"PATH": os.environ["PATH"], "PYTHON": sys.executable, "XDG_CONFIG_HOME": str(folder)}
     command = [*unshare, "sh", "-ec", script]
-    return subprocess.run(command, cwd=folder, env=environment, capture_output=True, text=True, timeout=280)
+    return subprocess.run(command, cwd=folder, env=environment, capture_output=True, text=True, timeout=timeout)
 
 
 def status_of(data: Path) -> dict[str, Any]:

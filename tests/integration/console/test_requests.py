@@ -10,7 +10,7 @@ from dataclasses import replace
 
 import pytest
 
-from tests.clients.environments import CLIENTS, HOME, Client, NotHereError, prepare
+from tests.clients.environments import CLIENTS, HOME, OPENTOFU, Client, NotHereError, prepare
 from tests.integration.console.samples import ATTRIBUTES, BINARY, QUOTES, key, new_table, stored
 from tests.support.samples.designs import shop
 from tests.support.waiting import eventually
@@ -178,7 +178,7 @@ def test_copied_code_runs_as_it_is(session, api, tmp_path, tool):
 @pytest.mark.slow
 @pytest.mark.timeout(900)
 def test_copied_terraform_creates_the_same_table(session, api, tmp_path):
-    tofu = installed(KNOWN["opentofu"]) / "conda"
+    tofu = installed(OPENTOFU) / "conda"
     table = replace(described(session, api, "terraform"), ttl_attribute="${expires}", recovery=True)
     (tmp_path / "main.tf").write_text(snippets(ApiAction("CreateTable", {}, table), session.options)["Terraform"])
     source = next(tofu.glob("plugins/*/*/aws")).relative_to(tofu / "plugins")  # the installed provider
