@@ -61,7 +61,9 @@ class Regions:
             return
         kind = request.WhichOneof("operation")
         table = hosted.partition.applied_schema
-        if table is None or not is_global(table) or table.schema_version != request.schema_version:
+        # A strong table serves only its rows, for a refill.
+        is_served = table is not None and (table.region if kind == "read_range" else is_global(table))
+        if table is None or not is_served or table.schema_version != request.schema_version:
             responder.refuse(hosted.not_serving())
             return
         match kind:

@@ -147,6 +147,10 @@ class Feature(IntEnum):
     """Every call has an envelope, and the catalog records its history. Both concern one region alone, so they begin
     with the required level."""
 
+    JOURNAL_REFILLS = 40
+    """A restored region adds an offset to the journal positions that a strong table's partitions remember. They would
+    ignore an older replicator's writes. This concerns one region alone, so it begins with the required level."""
+
 
 SUPPORTED_LEVEL = int(max(Feature))
 """The highest level that this version can read."""

@@ -122,6 +122,12 @@ def run_of(counts: bytes) -> int:
     return int(_COUNTS.unpack_from(counts)[0]) if len(counts) >= _COUNTS.size else 0
 
 
+def heard_of_receiver(counts: bytes) -> Heard:
+    """Return what the sender of these flush counts has heard of their receiver."""
+    _, _, _, run, flushes = _COUNTS.unpack_from(counts)
+    return run, flushes
+
+
 def _began_behind(run: int, at_start: int, known_run: int, known_flushes: int) -> bool:
     """Return whether `run` started with fewer flushes, or in an older incarnation, than is known of its process."""
     return at_start < known_flushes or run >> RUN_BITS < known_run >> RUN_BITS

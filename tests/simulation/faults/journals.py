@@ -11,6 +11,7 @@ from unittest.mock import patch
 import orjson
 
 from tests.simulation.faults.between_regions import CLOCKS_APART, BetweenRegions
+from tests.simulation.harness.copies import disks_of, put_disks
 from tests.simulation.harness.region_cluster import RegionCluster
 from tests.support.simulated.process import current_process
 from trizone.api.http.messages import HttpRequest
@@ -42,11 +43,14 @@ WEIGHTS: Final = {
 
 
 class JournalFaults(BetweenRegions):
-    """`lost`: the region that has lost its copy of the journal, if any."""
+    """`lost`: the region that has lost its copy of the journal, if any. `restored`: the one that went back.
+
+    A run has only one of the two, because an acknowledged write may be in no more than two regions.
+    """
 
     def __init__(self, *arguments: Any, **options: Any) -> None:
         super().__init__(*arguments, **options)
-        self.lost = ""
+        self.lost = self.restored = ""
         self._delays: dict[tuple[str, str], float] = {}
         self._duels: set[str] = set()
         self._kinds |= {
@@ -57,6 +61,7 @@ class JournalFaults(BetweenRegions):
             "late evaluations": lambda: self._delay("evaluation"),
             "two owners": self._duel,
             "lost copy": self._lose_copy,
+            "region restored": self._restore,
         }
 
     @contextmanager
@@ -140,13 +145,29 @@ class JournalFaults(BetweenRegions):
         leader = self._leader()
         loser, away = self._random.sample([each for each in self._clusters if each is not leader], 2)
         member = loser.replicators[0]
-        if self.lost or not any(each.journal.state == "ACTIVE" for each in owned_journals(leader)):
+        if self.lost or self.restored or not any(each.journal.state == "ACTIVE" for each in owned_journals(leader)):
             return
         self.lost = loser.place.region
         await self._cut_off(away, seconds=1.0)
         if member.process is not None and member.replicator is not None and not self._over:
             member.process.start(_replace_copies(member.replicator.journals._context))
             await self._cut_off(leader)
+
+    async def _restore(self) -> None:
+        """A region is copied, goes on for a while, and starts again from the copy."""
+        cluster = next((each for each in self._clusters if each.place.region == self.restored), self._region())
+        if self.lost or not any(each.journal.state == "ACTIVE" for each in owned_journals(cluster)):
+            return
+        self.restored = cluster.place.region
+        disks, agreed = disks_of(cluster), cluster.agreed.copy()
+        await asyncio.sleep(self._random.uniform(0.2, 3.0))
+        if self._over:
+            return
+        while not all(member.down for member in cluster.members):  # the region's storm restarts them
+            await asyncio.gather(*(member.crash() for member in cluster.members))
+        put_disks(cluster, disks)
+        cluster.agreed = agreed
+        self.counts["completed restores"] += 1
 
 
 def owned_journals(cluster: RegionCluster) -> list[OwnedJournal]:

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
+from copy import copy
 from unittest.mock import patch
 
 from tests.simulation.harness.keys import cipher_of
@@ -41,6 +42,14 @@ class AgreedLog:
         """See what is applied, as long as this holds."""
         with watching(lambda: self):
             yield
+
+    def copy(self) -> AgreedLog:
+        """Return what is agreed now, for a cluster that will go back to this moment. Both report to one `wrong`."""
+        other = copy(self)
+        other.seals, other._parents, other._keys = dict(self.seals), dict(self._parents), dict(self._keys)
+        other._entries = {partition: dict(entries) for partition, entries in self._entries.items()}
+        other._nonces = set(self._nonces)
+        return other
 
     def note(self, hosted: HostedReplica, entries: tuple[Entry, ...]) -> None:
         """A replica applies these."""

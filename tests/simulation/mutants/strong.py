@@ -153,8 +153,8 @@ MUTANTS.add(
     edited(
         JournalApplier,
         "apply_to",
-        "if await self._write(rows,",
-        "if await self._write(rows[-1:], log.applied + count) and await self._write(rows,",
+        "await self.write(rows,",
+        "await self.write(rows[-1:], log.applied + count); await self.write(rows,",
     ),
 )
 MUTANTS.add(

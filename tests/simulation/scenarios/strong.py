@@ -6,10 +6,11 @@ The invariants are numbered as in docs/developing/strong-regions.md.
 from __future__ import annotations
 
 import asyncio
+import math
 from collections import Counter
 from collections.abc import Awaitable, Callable, Iterator, Mapping
 from contextlib import ExitStack
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from random import Random
 from typing import Any, Final
 from unittest.mock import patch
@@ -51,7 +52,7 @@ WITHIN: Final = {kind: weight for kind, weight in DEFAULT_WEIGHTS.items() if kin
 class StrongPlan:
     """`races`: direct writes meet the creation. `dissolvers`: how many regions ask to dissolve during the storm; the
     table is dissolved after it otherwise. `small`: the journal's memory limits are tiny. `readers`: clients per region
-    that only read. `one_way`: seconds between regions."""
+    that only read. `one_way`: seconds between regions. `restores`: one region goes back to copies of its disks."""
 
     seconds: float = 10.0
     clients: int = 2
@@ -74,11 +75,12 @@ class StrongPlan:
     days_apart: float = 3.0
     in_memory: bool = True
     encrypted: bool = False
+    restores: bool = False
 
 
 def draw_strong(seed: int) -> StrongPlan:
     random = Random(f"{seed}/strong")
-    return StrongPlan(
+    plan = StrongPlan(
         witness=random.random() < 0.5,
         replicators=random.choice((1, 2, 2)),
         indexed=random.random() < 0.3,
@@ -89,6 +91,8 @@ def draw_strong(seed: int) -> StrongPlan:
         small=random.random() < 0.5,
         one_way=random.choice((0.0, 0.02, 0.1)),
     )
+    # A survivor that goes back would lose its direct writes, as any plain table does.
+    return replace(plan, restores=not plan.dissolvers and random.random() < 0.5)
 
 
 def run_strong(seed: int, plan: StrongPlan | None = None) -> Outcome:
@@ -140,7 +144,7 @@ class _Strong:
             list(self._of.values()),
             self._network,
             Random(f"{seed}/between"),
-            weights=plan.between,
+            weights={**plan.between, "region restored": sum(plan.between.values())} if plan.restores else plan.between,
             pause=plan.pause_between,
             lasts=plan.lasts,
         )
@@ -160,7 +164,8 @@ class _Strong:
             shape=shape,
             silence=0.5,
             replicators=plan.replicators,
-            settings={},
+            # A region that went back is noticed for certain only if it waits for both others.
+            settings={"journal_roll_call_seconds": math.inf} if plan.restores else {},
         )
         cluster.keys.configured = plan.encrypted
         off = random.uniform(-plan.days_apart, plan.days_apart) * DAY
@@ -316,8 +321,9 @@ class _Strong:
             reader = StreamReader(SimulatedClient(cluster, f"{name}.reader"), TABLE, cluster.random("reader"))
             await reader.drain(20)
             is_direct = self._plan.races or not self._stayed_strong
-            self._violations += checks.out_of_order(name, reader.read, self.journal, has_direct_writes=is_direct)
-            self._violations += checks.miscounted(self._history, [change.new for change in reader.read])
+            if name != self.between.restored:  # a refill leaves out the values in between
+                self._violations += checks.out_of_order(name, reader.read, self.journal, has_direct_writes=is_direct)
+                self._violations += checks.miscounted(self._history, [change.new for change in reader.read])
             self._violations += reader.wrong
             self._written.update(change.new for change in reader.read)
             await self._expect(
@@ -389,7 +395,7 @@ class _Strong:
             >= len(cluster.nodes)
             for cluster in self._of.values()
             for partition in owners_of(cluster)
-        ) and all(len(found := owned_journals(cluster)) == 1 and found[0].open for cluster in self._of.values())
+        ) and all(map(_votes, self._of.values()))
 
     def _has_applied(self, regions: list[str]) -> bool:
         last = len(self.journal.entries)
@@ -427,6 +433,12 @@ class _Strong:
             f"{[each.status() for each in owned_journals(cluster)]}\n{describe(cluster)}"
             for name, cluster in self._of.items()
         )
+
+
+def _votes(cluster: RegionCluster) -> bool:
+    """Whether the region runs its journal once, has passed the roll call, and has recovered from any restore."""
+    opened = [each.open for each in owned_journals(cluster)]
+    return len(opened) == 1 and all(each and each.roll_call.is_admitted and not each.refusal for each in opened)
 
 
 def _index_faults(cluster: RegionCluster) -> Iterator[str]:

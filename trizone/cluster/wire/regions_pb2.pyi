@@ -350,7 +350,7 @@ class JournalFrame(_message.Message):
     def __init__(self, messages: _Optional[_Iterable[_Union[JournalMessage, _Mapping]]] = ...) -> None: ...
 
 class JournalMessage(_message.Message):
-    __slots__ = ("journal", "from_voter", "to_voter", "generation", "append", "appended", "vote_request", "vote", "beat", "beat_reply", "submission")
+    __slots__ = ("journal", "from_voter", "to_voter", "generation", "append", "appended", "vote_request", "vote", "beat", "beat_reply", "submission", "page_request", "page", "flush_counts")
     JOURNAL_FIELD_NUMBER: _ClassVar[int]
     FROM_VOTER_FIELD_NUMBER: _ClassVar[int]
     TO_VOTER_FIELD_NUMBER: _ClassVar[int]
@@ -362,6 +362,9 @@ class JournalMessage(_message.Message):
     BEAT_FIELD_NUMBER: _ClassVar[int]
     BEAT_REPLY_FIELD_NUMBER: _ClassVar[int]
     SUBMISSION_FIELD_NUMBER: _ClassVar[int]
+    PAGE_REQUEST_FIELD_NUMBER: _ClassVar[int]
+    PAGE_FIELD_NUMBER: _ClassVar[int]
+    FLUSH_COUNTS_FIELD_NUMBER: _ClassVar[int]
     journal: int
     from_voter: int
     to_voter: int
@@ -373,7 +376,28 @@ class JournalMessage(_message.Message):
     beat: JournalBeat
     beat_reply: JournalBeatReply
     submission: JournalEntry
-    def __init__(self, journal: _Optional[int] = ..., from_voter: _Optional[int] = ..., to_voter: _Optional[int] = ..., generation: _Optional[int] = ..., append: _Optional[_Union[_members_pb2.Append, _Mapping]] = ..., appended: _Optional[_Union[_replication_pb2.Appended, _Mapping]] = ..., vote_request: _Optional[_Union[_replication_pb2.VoteRequest, _Mapping]] = ..., vote: _Optional[_Union[_replication_pb2.VoteReply, _Mapping]] = ..., beat: _Optional[_Union[JournalBeat, _Mapping]] = ..., beat_reply: _Optional[_Union[JournalBeatReply, _Mapping]] = ..., submission: _Optional[_Union[JournalEntry, _Mapping]] = ...) -> None: ...
+    page_request: JournalPageRequest
+    page: JournalPage
+    flush_counts: bytes
+    def __init__(self, journal: _Optional[int] = ..., from_voter: _Optional[int] = ..., to_voter: _Optional[int] = ..., generation: _Optional[int] = ..., append: _Optional[_Union[_members_pb2.Append, _Mapping]] = ..., appended: _Optional[_Union[_replication_pb2.Appended, _Mapping]] = ..., vote_request: _Optional[_Union[_replication_pb2.VoteRequest, _Mapping]] = ..., vote: _Optional[_Union[_replication_pb2.VoteReply, _Mapping]] = ..., beat: _Optional[_Union[JournalBeat, _Mapping]] = ..., beat_reply: _Optional[_Union[JournalBeatReply, _Mapping]] = ..., submission: _Optional[_Union[JournalEntry, _Mapping]] = ..., page_request: _Optional[_Union[JournalPageRequest, _Mapping]] = ..., page: _Optional[_Union[JournalPage, _Mapping]] = ..., flush_counts: _Optional[bytes] = ...) -> None: ...
+
+class JournalPageRequest(_message.Message):
+    __slots__ = ("base", "after")
+    BASE_FIELD_NUMBER: _ClassVar[int]
+    AFTER_FIELD_NUMBER: _ClassVar[int]
+    base: int
+    after: bytes
+    def __init__(self, base: _Optional[int] = ..., after: _Optional[bytes] = ...) -> None: ...
+
+class JournalPage(_message.Message):
+    __slots__ = ("after", "rows", "is_last")
+    AFTER_FIELD_NUMBER: _ClassVar[int]
+    ROWS_FIELD_NUMBER: _ClassVar[int]
+    IS_LAST_FIELD_NUMBER: _ClassVar[int]
+    after: bytes
+    rows: _containers.RepeatedCompositeFieldContainer[_storage_pb2.RegionalRow]
+    is_last: bool
+    def __init__(self, after: _Optional[bytes] = ..., rows: _Optional[_Iterable[_Union[_storage_pb2.RegionalRow, _Mapping]]] = ..., is_last: bool = ...) -> None: ...
 
 class JournalBeat(_message.Message):
     __slots__ = ("epoch", "commit", "durable", "applied_by_all", "sent", "lacks_room")

@@ -10,7 +10,8 @@ Invariants:
 - Only the committed journal decides the outcome of a write, and no clock orders anything.
 - Only the latest owner of a region's copy can write it (`store.py`), so two owners at once are slow but safe.
 - A region that has lost its copy never votes again (`bootstrap.py`).
-- A journal is trimmed only to what all three regions have applied, so it needs no snapshots.
+- One that is known to have been restored decides no election until it has caught up (`roll_call.py`).
+- A journal is trimmed only to what all three regions have applied, so only a restored one needs a refill (`refill.py`).
 
 docs/developing/strong-regions.md explains the design.
 """

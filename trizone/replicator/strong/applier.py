@@ -77,18 +77,31 @@ class JournalApplier:
             rows = []
             for position, content in enumerate(contents[:count], log.applied + 1):
                 for row in content.rows:
-                    row.position, row.region = position, content.region
+                    row.position, row.region = log.store.head.offset + position, content.region
                     rows.append(row)
-            while rows and self._table.id:  # retry until written; skipped without rows, and in a witness
-                if await self._write(rows, log.applied + count):
-                    break
-                await asyncio.sleep(RETRY_INTERVAL_S)
+            if rows and self._table.id:  # a witness has no table
+                await self.write(rows, log.applied + count)
             log.applied += count
             for content in contents[:count]:
                 self._on_applied(content)
             if count < len(contents):
                 return contents[count].region
         return ""
+
+    async def write(self, rows: list[storage_pb2.RegionalRow], position: int) -> None:
+        """Write the rows of the entries up to `position`, retrying until the table takes them."""
+        while True:
+            if await self._write(rows, position):
+                return
+            await asyncio.sleep(RETRY_INTERVAL_S)
+
+    def request(self, rows: list[storage_pb2.RegionalRow], position: int) -> storage_pb2.RegionalWrite:
+        """Return the request that gives one partition its rows up to `position`. Their own include the offset."""
+        head = self._log.store.head
+        # `life` identifies the log to which the position refers.
+        return storage_pb2.RegionalWrite(
+            life=head.journal, position=head.offset + position, rows=rows, from_journal=True
+        )
 
     def _from_cache(self) -> list[Entry]:
         """Take the next batch to apply out of the cache; empty if the cache lacks its first entry."""
@@ -103,16 +116,11 @@ class JournalApplier:
 
     async def _write(self, rows: list[storage_pb2.RegionalRow], position: int) -> bool:
         """Write the rows of the entries up to `position` to their partitions, and return whether all succeeded."""
-        context, journal_id = self._context, self._log.store.head.journal
+        context = self._context
         table = context.newest(self._table)
         try:
             calls = [
-                Call(
-                    table,
-                    group[0].key,
-                    # `life` identifies the log to which `position` refers.
-                    storage_pb2.RegionalWrite(life=journal_id, position=position, rows=group, from_journal=True),
-                )
+                Call(table, group[0].key, self.request(group, position))
                 for group in by_partition(context.executor.topology, table, rows)
             ]
             for result in await context.executor.call_all(calls):

@@ -8,6 +8,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from functools import cached_property
 
+from trizone.cluster.features import Feature
 from trizone.cluster.internal_rows import InternalRows
 from trizone.cluster.requests.executor import Executor
 from trizone.cluster.runtime.clock import Clock
@@ -33,6 +34,11 @@ class JournalContext:
         """The region's internal table that stores its copies of all journals, and the row that elects their owner."""
         # JOURNALS names the table, and is also the value of the partition key "group" that all its rows share.
         return InternalRows(self, JOURNALS, "group", JOURNALS)
+
+    @property
+    def allows_offsets(self) -> bool:
+        """Whether every replicator that may ever own this region's journals knows `JournalHead.offset`."""
+        return self.catalog.topology.required_level >= Feature.JOURNAL_REFILLS
 
     def new_id(self) -> int:
         """Return a random positive id of 63 bits."""

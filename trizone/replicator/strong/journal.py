@@ -30,7 +30,9 @@ from trizone.replicator.catalog import change_journal
 from trizone.replicator.entry_times import entry_time_ms
 from trizone.replicator.strong.applier import JournalApplier
 from trizone.replicator.strong.context import JournalContext
-from trizone.replicator.strong.log import JournalLog
+from trizone.replicator.strong.log import JournalLog, StartOverError
+from trizone.replicator.strong.refill import TableRefill
+from trizone.replicator.strong.roll_call import JournalRollCall
 from trizone.replicator.strong.store import JournalStore
 from trizone.replicator.strong.voter import JournalVoter
 from trizone.replicator.strong.writer import JournalWriter, StrongCall
@@ -61,7 +63,7 @@ def catalog_status(table: Table, *, standby: bool) -> regions_pb2.JournalStatus:
 
 
 class OpenJournal:
-    """One generation of a journal: its log, voter, applier and writer. It is the voter's `VoterHost`."""
+    """One generation of a journal, which connects all its parts. It is the voter's `VoterHost`."""
 
     def __init__(
         self,
@@ -78,13 +80,41 @@ class OpenJournal:
         self.voter = JournalVoter(context, table.journal, self.log, self)
         self.writer = JournalWriter(context, table, self.log, self.voter.submit)
         self.applier = JournalApplier(context, table, self.log, self.writer.applied)
+        self.roll_call = JournalRollCall(context, table, self.log, self.voter, self._address_and_send)
+        self._refill = TableRefill(context, table, self.log, self.applier, self._address_and_send)
+        self._voters = dict(zip(table.journal.regions, table.journal.voters, strict=True))
         self._links = links
         self.run(self.writer.run)
         self.run(self._apply)
 
+    @property
+    def refusal(self) -> str:
+        """What the region needs after a loss of data, or "" if none is known."""
+        return self.roll_call.refusal or self._refill.refusal
+
+    def tick(self) -> None:
+        """Run the timers of the roll call, and those of the voter once it is admitted."""
+        self.roll_call.tick()
+        if self.roll_call.is_admitted:
+            self.voter.tick()
+
+    def receive(self, message: regions_pb2.JournalMessage) -> None:
+        """Pass another region's message to the refill or the voter, if the roll call allows."""
+        if not self.roll_call.hear(message):
+            return
+        if message.HasField("page_request"):
+            self.run(partial(self._refill.donate, message))
+        elif message.HasField("page"):
+            self._refill.receive(message)
+        else:
+            self.voter.receive(message)
+            if self.voter.core.wanted_snapshot is not None:
+                self.roll_call.skip_trimmed(message)
+
     def send(self, region: str, message: regions_pb2.JournalMessage) -> None:
         """Send a message to another region's owner, or drop it if there is no stream."""
         if (link := self._links.get(region)) is not None and link.owner is not None:
+            self.roll_call.add_counts(message)
             link.owner.send(regions_pb2.JournalFrame(messages=[message]).SerializeToString())
 
     def is_congested(self, region: str) -> bool:
@@ -92,10 +122,12 @@ class OpenJournal:
         return (link := self._links.get(region)) is not None and link.owner is not None and link.owner.is_congested
 
     def committed(self, entries: Sequence[Entry]) -> None:
-        """Pass newly committed entries to the applier and the writer."""
+        """Pass newly committed entries to the applier, the writer and the roll call."""
         self.applier.committed(entries)
         for entry in entries:
-            self.writer.committed(regions_pb2.JournalEntry.FromString(entry.payload))
+            content = regions_pb2.JournalEntry.FromString(entry.payload)
+            self.writer.committed(content)
+            self.roll_call.committed(content)
 
     def leader_changed(self) -> None:
         """Resend the submissions under way, which the old leader may have lost."""
@@ -117,7 +149,15 @@ class OpenJournal:
         self.error, self._links = self.error or error, {}
         self._tasks.cancel()
 
+    def _address_and_send(self, region: str, message: regions_pb2.JournalMessage) -> None:
+        """Send a message in the voter's name. A reply keeps the generation of its request."""
+        head = self.log.store.head
+        message.journal, message.from_voter, message.to_voter = head.journal, head.voter, self._voters[region]
+        message.generation = message.generation or head.generation
+        self.send(region, message)
+
     async def _apply(self) -> None:
+        await self._refill.run()
         self.survivor = await self.applier.run()
         self.writer.void()  # nothing after the end is applied, so the writes under way have certainly failed
 
@@ -157,7 +197,13 @@ class OwnedJournal:
             return DISSOLVED
         if self.open is not None and self.open.survivor:
             return f"{DISSOLVED}, and it stays in {self.open.survivor}"
-        return CUT_OFF if self._context.clock.boottime() - self._leader_seen_at > CUT_OFF_TIMEOUT_S else ""
+        if self.open is not None and (refusal := self.open.refusal):
+            return refusal
+        if self._context.clock.boottime() - self._leader_seen_at <= CUT_OFF_TIMEOUT_S:
+            return ""
+        if self.open is not None and (region := self.open.roll_call.missing_region):
+            return f"After a start, this region waits for {region}: start it, or lower journal_roll_call_seconds"
+        return CUT_OFF
 
     def add(self, call: StrongCall) -> None:
         """Start a router's call, keep it until the journal is open, or fail it at once if it cannot succeed."""
@@ -173,7 +219,7 @@ class OwnedJournal:
 
     def receive(self, message: regions_pb2.JournalMessage) -> None:
         """Handle a message from another region."""
-        self._call_open(lambda opened: opened.voter.receive(message))
+        self._call_open(lambda opened: opened.receive(message))
         if self.open is not None and self.open.voter.leader:  # end a CUT_OFF refusal without waiting for a tick
             self._leader_seen_at = self._context.clock.boottime()
 
@@ -214,6 +260,8 @@ class OwnedJournal:
                         await self._detach()
                     elif self.journal.voters and not self._is_lost:
                         await self._serve()
+                except StartOverError:
+                    _log.warning("table %s: this region was restored from an older copy, and recovers", self.table.name)
                 except ApiError as error:
                     self._error = f"The journal's copy cannot be written: {error.message}"
                     _log.info("the journal of %s starts over: %s", self.table.name, error.message)
@@ -267,18 +315,20 @@ class OwnedJournal:
         """
         context = self._context
         if (store := await JournalStore.claim(context, self.journal.id)) is not None:
-            await JournalApplier(context, self.table, JournalLog(store), lambda _: None).apply_to(store.head.last)
+            log = JournalLog(store)
+            log.applied = max(log.applied, store.head.first - 1)  # an unfinished refill is given up
+            await JournalApplier(context, self.table, log, lambda _: None).apply_to(store.head.last)
         await change_journal(context.catalog, self.table, partial(detached, now_ms=entry_time_ms(context.clock)))
 
     def _tick_open(self, now: float, opened: OpenJournal) -> None:
         """Tick the voter, note whether there is a leader and trimming advances, and run the writer's timers."""
-        opened.voter.tick()
+        opened.tick()
         core = opened.voter.core
         if opened.voter.leader:
             self._leader_seen_at = now
         if core.first_position > self._last_position_then:
             self._last_position_then, self._trimmed_at = core.last_position, now
-        if self.journal.state == "ENDING" and not opened.survivor:
+        if self.journal.state == "ENDING" and not opened.survivor and not opened.refusal:  # a survivor must be whole
             opened.writer.dissolve()
         opened.writer.drop_ended()
         if not opened.is_congested(opened.voter.leader):

@@ -22,7 +22,7 @@ from trizone.cluster.wire import regions_pb2
 from trizone.replication.effects import HardState
 from trizone.replication.log import Log, LogSummary
 from trizone.replication.messages import Entry
-from trizone.replicator.strong.store import DELETES_MAX, JournalStore
+from trizone.replicator.strong.store import DELETES_MAX, JournalHead, JournalStore
 
 FLUSH_BYTES: Final = 2 << 20
 FLUSH_ENTRIES: Final = 100
@@ -32,17 +32,24 @@ the entries of consistent reads and deletes behind them.
 """
 
 
+class StartOverError(Exception):
+    """Ends a generation that has not failed, so that the next one begins from the stored head."""
+
+
 class JournalLog:
     """The write queue of one copy of a journal.
 
     Its users set three positions, which take effect with the next flush. The voter sets `commit`, and `trim_to`, up to
-    which all regions have applied the journal. The applier sets `applied`.
+    which all regions have applied the journal. The applier sets `applied`. The roll call keeps `heard` and
+    `went_back`, which are saved in the same way.
     """
 
     def __init__(self, store: JournalStore) -> None:
         head = store.head
         self.store = store
         self.commit, self.applied, self.trim_to = head.commit, head.applied, 0
+        self.heard, self.went_back = dict(head.heard), head.went_back
+        self._last_change: Callable[[JournalHead], JournalHead] | None = None
         self._hard_state = HardState(head.epoch, head.vote)
         # The positions and epochs in the stored copy, without payloads. They lag behind the consensus core's log, since
         # a long queue takes several flushes.
@@ -61,6 +68,20 @@ class JournalLog:
     def is_full(self) -> bool:
         """Whether the region's disks refuse new items."""
         return self.store.head.overdraft > 0
+
+    @property
+    def is_ending(self) -> bool:
+        """Whether `end_with` has been called."""
+        return self._last_change is not None
+
+    def end_with(self, change: Callable[[JournalHead], JournalHead]) -> None:
+        """Have `run` change the stored head in place of its next flush, and then raise StartOverError."""
+        self._last_change = change
+        self._flush_needed.set()
+
+    def save(self) -> None:
+        """Request a flush, even without entries."""
+        self._flush_needed.set()
 
     def add(self, state: HardState | None, entries: Sequence[Entry]) -> None:
         """Queue a new epoch and vote, if any, and entries that replace those at their positions and all after."""
@@ -90,6 +111,9 @@ class JournalLog:
         """
         while True:
             await self._flush_needed.wait()
+            if self._last_change is not None:
+                await self.store.replace_head(self._last_change(self.store.head))
+                raise StartOverError
             self._flush_needed.clear()
             callbacks, self._flush_callbacks, self._is_flushing = self._flush_callbacks, [], True
             # Flush as many entries as are queued now, then call the callbacks, which send acknowledgements. Meanwhile
@@ -145,6 +169,8 @@ class JournalLog:
             spans=shape.spans,
             commit=self.commit,
             applied=self.applied,
+            heard=dict(self.heard),
+            went_back=self.went_back,
         )
         rows = (row for entry in entries for row in regions_pb2.JournalEntry.FromString(entry.payload).rows)
         size = sum(len(row.body) for row in rows)

@@ -3,6 +3,9 @@
 A copy is a *head* row with its metadata, and one row per entry. The replicator that owns the journal claims the copy by
 raising the head's *generation*, a fencing token. Each flush writes entries and head atomically, on condition that the
 head is unchanged, so nothing that an earlier owner writes can land afterwards. All calls raise ApiError.
+
+A generation is also a run of the roll call: the number of the claim, and random bits, since a restored copy repeats
+that number.
 """
 
 from __future__ import annotations
@@ -19,11 +22,17 @@ from trizone.cluster.internal_rows import PAGE_BYTES, condition_of
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import ApiError, unavailable
 from trizone.dynamo.values import AttributeValue, Item
+from trizone.replication.lease import NEVER
 from trizone.replication.messages import Entry
+from trizone.replication.roll_call import RUN_BITS, Heard
 from trizone.replicator.strong.context import JournalContext
 
 DELETES_MAX: Final = 32
 """Rows that one write deletes. The node reads each, and one may have a megabyte."""
+OFFSET_STEP: Final = 1 << RUN_BITS
+"""The least distance between the offsets of two generations."""
+RESTORE_SECONDS_MIN: Final = 0.2
+"""No region stops its nodes, starts them from other folders and elects its leaders in less time."""
 _HEAD_PREFIX: Final = "head/"
 
 
@@ -44,6 +53,56 @@ class JournalHead(msgspec.Struct, frozen=True):
     commit: int = 0  # the log is final up to this position
     applied: int = 0  # the table has the entries up to this position
     overdraft: int = 0  # the bytes of items taken since the disks became full
+    heard: dict[int, Heard] = {}  # the other voters' flush counts
+    went_back: bool = False  # the copy has lost votes or entries, and has not caught up yet
+    discarded: tuple[int, int] = (0, 0)  # a range of positions before `first` whose rows are still to be deleted
+    offset: int = 0  # added to the positions that the table's partitions remember
+
+    @property
+    def has_gap(self) -> bool:
+        """Whether the table lacks entries that the copy does not have either, so that it needs a refill."""
+        return self.applied < self.first - 1
+
+    @property
+    def is_recovering(self) -> bool:
+        """Whether the copy or the table still lacks what the region lost when it was restored."""
+        return self.went_back or self.has_gap
+
+    @property
+    def has_own_offset(self) -> bool:
+        """Whether no earlier generation has written with this offset."""
+        return self.offset >> RUN_BITS == self.generation >> RUN_BITS
+
+
+def marked(head: JournalHead, heard: Heard) -> JournalHead:
+    """Mark a copy that went back, and raise its counts to what a peer has `heard`, which then accepts its next run."""
+    run, flushes = heard
+    return replace(head, went_back=True, generation=max(head.generation, run), flushes=max(head.flushes, flushes))
+
+
+def skipped_to(head: JournalHead, position: int, epoch: int) -> JournalHead:
+    """Mark a copy that went back, discard its entries, and continue after a committed one of this epoch."""
+    return replace(
+        head,
+        went_back=True,
+        discarded=(head.first, min(head.highest, position) + 1),
+        first=position + 1,
+        last=position,
+        commit=position,
+        spans=((epoch, position),),
+    )
+
+
+def _claimed(head: JournalHead, context: JournalContext) -> JournalHead:
+    """Return the head of the next generation.
+
+    A recovering copy gets a new offset. A write that was under way during the restore may have reached a partition,
+    which would then ignore the earlier entries that it lacks.
+    """
+    start = (head.generation // OFFSET_STEP + 1) * OFFSET_STEP
+    offset = start if head.is_recovering and context.allows_offsets else head.offset
+    # Releases up to 0.5.0 claim by adding 1, for which half of the step is left.
+    return replace(head, generation=start + context.random.below(OFFSET_STEP // 2), offset=offset)
 
 
 class JournalStore:
@@ -51,16 +110,19 @@ class JournalStore:
 
     def __init__(self, context: JournalContext, head: JournalHead) -> None:
         self.head = head
-        self._rows = context.rows
+        self._rows, self._clock = context.rows, context.clock
+        self._confirmed_at = NEVER  # when the last request began that found the head to be this owner's
 
     @classmethod
     async def claim(cls, context: JournalContext, journal: int) -> JournalStore | None:
         """Take the copy over, fencing off earlier owners. Return None if this region has no copy."""
         while (row := await context.rows.get(_head_name(journal))) is not None:
-            claimed = replace(head := _head_of(row), generation=head.generation + 1)
+            claimed = _claimed(head := _head_of(row), context)
             rows: dict[str, Item | None] = {_head_name(journal): _row_of(claimed)}
             if await context.rows.write_all(rows, _head_unchanged(head), adds_no_items=True):
-                return cls(context, claimed)
+                store = cls(context, claimed)
+                await store._delete_discarded()
+                return store
         return None
 
     async def flush(self, head: JournalHead, entries: Sequence[Entry], *, adds_no_items: bool) -> None:
@@ -68,19 +130,28 @@ class JournalStore:
 
         With `adds_no_items`, a full disk accepts the write. Fails if another owner has claimed the copy.
         """
-        head = replace(head, flushes=self.head.flushes + 1)
-        rows: dict[str, Item | None] = {_head_name(head.journal): _row_of(head)}
-        # A row whose value is None is deleted. The write's condition applies to the first row, the head.
-        rows.update(dict.fromkeys(map(self._entry_name, range(self.head.first, head.first))))
+        rows = self._deletes(range(self.head.first, head.first))
         for entry in entries:
             rows[self._entry_name(entry.position)] = {
                 "epoch": {"N": str(entry.epoch)},
                 "kind": {"N": str(entry.kind)},
                 "payload": {"B": b64encode(entry.payload).decode()},
             }
-        if not await self._rows.write_all(rows, _head_unchanged(self.head), adds_no_items=adds_no_items):
+        await self._write(head, rows, adds_no_items=adds_no_items)
+
+    async def replace_head(self, head: JournalHead) -> None:
+        """Write only the head. Fails if another owner has claimed the copy."""
+        await self._write(head, {}, adds_no_items=True)
+
+    async def confirm(self) -> None:
+        """Fail if the region's nodes were restored under this owner, so that what it has just read may be too old."""
+        known, now = self.head, self._clock.boottime()
+        if now - self._confirmed_at < RESTORE_SECONDS_MIN:
+            return
+        row = await self._rows.get(_head_name(known.journal))
+        if row is None or (stored := _head_of(row)).generation != known.generation or stored.flushes < known.flushes:
             raise _deposed_error()
-        self.head = head
+        self._confirmed_at = now
 
     async def read(self, first: int, last: int, max_bytes: int = PAGE_BYTES) -> list[Entry]:
         """Return entries from `first` up to at most `last`: as many as `max_bytes` allows, but at least one.
@@ -102,6 +173,23 @@ class JournalStore:
         while self.head.first <= self.head.highest:
             await self.flush(replace(self.head, first=self.head.first + DELETES_MAX), (), adds_no_items=True)
         await self._rows.delete(_head_name(self.head.journal))
+
+    async def _delete_discarded(self) -> None:
+        while positions := range(*self.head.discarded):
+            batch = positions[:DELETES_MAX]
+            head = replace(self.head, discarded=(batch.stop, positions.stop))
+            await self._write(head, self._deletes(batch), adds_no_items=True)
+
+    async def _write(self, head: JournalHead, rows: dict[str, Item | None], *, adds_no_items: bool) -> None:
+        """Write the head, with one more flush counted, and the rows."""
+        head, began = replace(head, flushes=head.flushes + 1), self._clock.boottime()
+        rows = {_head_name(head.journal): _row_of(head), **rows}  # the condition applies to the first row
+        if not await self._rows.write_all(rows, _head_unchanged(self.head), adds_no_items=adds_no_items):
+            raise _deposed_error()
+        self.head, self._confirmed_at = head, began
+
+    def _deletes(self, positions: range) -> dict[str, Item | None]:
+        return dict.fromkeys(map(self._entry_name, positions))
 
     def _entry_name(self, position: int) -> str:
         return f"log/{self.head.journal:016x}/{position:016x}"

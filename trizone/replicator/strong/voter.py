@@ -27,6 +27,7 @@ from typing import Final, Protocol
 
 from trizone.cluster.catalog import convert
 from trizone.cluster.wire import regions_pb2
+from trizone.dynamo.errors import ApiError
 from trizone.dynamo.table import Journal
 from trizone.replication.effects import Effects, Fetch, HardState
 from trizone.replication.lease import NEVER
@@ -107,7 +108,7 @@ class _BeatContact:
 
 
 class JournalVoter:
-    """This region's voter in one journal, for one generation. `OwnedJournal` calls `tick` and `receive`."""
+    """This region's voter in one journal, for one generation. `OpenJournal` calls `tick` and `receive`."""
 
     def __init__(self, context: JournalContext, journal: Journal, log: JournalLog, host: VoterHost) -> None:
         head = log.store.head
@@ -297,8 +298,15 @@ class JournalVoter:
 
     async def _fetch(self, fetch: Fetch) -> None:
         """Read from the store the entries that a lagging follower needs, and send them."""
-        entries = await self._log.store.read(fetch.first_position, self.core.log.memory_first - 1, fetch.max_bytes)
-        if (append := self.core.sending.fetched(fetch.peer, tuple(entries))) is not None:
+        core = self.core
+        try:
+            entries = await self._log.store.read(fetch.first_position, core.log.memory_first - 1, fetch.max_bytes)
+        except ApiError:
+            if fetch.first_position >= core.first_position:
+                raise
+        if fetch.first_position < core.first_position:  # a restored follower asks for entries that are being trimmed
+            entries = []
+        if (append := core.sending.fetched(fetch.peer, tuple(entries))) is not None:
             self._send_append(append)
         self._replicate(fetch.peer)
 
@@ -349,8 +357,8 @@ class JournalVoter:
             follower.unacknowledged.clear()
             self.core.sending.lane_broken(peer)  # makes the core probe for the end of the follower's log
             self._replicate(peer)
-        # A late rejection can make the core wait for a follower to install a snapshot. Journals have no snapshots, so
-        # have it probe that follower again.
+        # The core waits for a follower that lacks trimmed entries, or seems to after a late rejection. Such a follower
+        # skips those entries, so probe it again.
         if self.core.sending.has_waiting_peers:
             self._perform(self.core.sending.probe_installing())
 

@@ -208,6 +208,7 @@ class JournalWriter:
         base = self._log.applied  # before the evaluation, which then sees at least this much
         groups = self._next_groups(table)
         results = await context.executor.call_all([_evaluation(table, group) for group in groups])
+        await self._log.store.confirm()  # a table that was restored meanwhile does not have the base
         submission = self._new_submission(base)
         for group, result in zip(groups, results, strict=True):
             if isinstance(result, StalePlanError):
