@@ -14,6 +14,8 @@ from tests.tiers.resuming import finished_tests
 
 COMPUTING_TIMEOUT_S = 1800
 """Background tests can wait long for a core. The simulation detects its deadlocks itself."""
+SLOW_TIMEOUT_S = 400
+"""For a slow test without a timeout of its own. It may share the cores with other clusters and browsers."""
 _FIRST_TEST_AT = pytest.StashKey[float]()
 
 
@@ -54,6 +56,8 @@ def pytest_collection_modifyitems(config, items):
     for item in items:
         if item.nodeid.startswith(COMPUTING):
             item.add_marker(pytest.mark.timeout(COMPUTING_TIMEOUT_S))
+        elif item.get_closest_marker("slow") and not item.get_closest_marker("timeout"):
+            item.add_marker(pytest.mark.timeout(SLOW_TIMEOUT_S))
 
 
 def _deselect(config, items, tests):

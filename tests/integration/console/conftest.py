@@ -21,7 +21,9 @@ def browser():
 
 @pytest.fixture(scope="module")
 def context(browser):
-    return browser.new_context(permissions=["clipboard-read", "clipboard-write"], reduced_motion="reduce")
+    created = browser.new_context(permissions=["clipboard-read", "clipboard-write"], reduced_motion="reduce")
+    created.set_default_navigation_timeout(90_000)  # the first page competes with the rest of Chromium's start
+    return created
 
 
 @pytest.fixture
