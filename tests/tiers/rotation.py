@@ -15,8 +15,8 @@ from tests.tiers.changes import Changes
 from tests.tiers.exceptions import reason_for
 from tests.tiers.plans import CLUSTERS, INDEPENDENT
 
-SLICES = 28
-"""With so many, a slice costs about 220 recorded seconds, which two cores share."""
+SLICES = 32
+"""With so many, a slice costs about 210 recorded seconds, which two cores share."""
 CHANGES_SHARE_S = 60
 """What the files that mirror the changes may cost together."""
 UNMEASURED_TEST_S = 15
