@@ -12,8 +12,9 @@ from trizone.replicator.strong import store
 from trizone.replicator.strong.admission import JournalAdmission
 from trizone.replicator.strong.applier import JournalApplier
 from trizone.replicator.strong.bootstrap import JournalBootstrap
-from trizone.replicator.strong.journal import OwnedJournal
+from trizone.replicator.strong.journal import OpenJournal, OwnedJournal
 from trizone.replicator.strong.log import JournalLog
+from trizone.replicator.strong.roll_call import JournalRollCall
 from trizone.replicator.strong.voter import JournalVoter
 from trizone.replicator.strong.writer import JournalWriter
 
@@ -160,7 +161,7 @@ MUTANTS.add(
 MUTANTS.add(
     "trim past an absent region",
     _under("region cut off", "kill region"),
-    "do not recover|does not catch up|does not serve",
+    "the stream of|written 0 times",  # the region is refilled as if it had been restored
     edited(JournalVoter, "tick", "*(each.applied for each in followers)", "max(each.applied for each in followers)"),
 )
 MUTANTS.add(
@@ -180,6 +181,10 @@ MUTANTS.add(
         "(known := context.catalog.journals()[journal].journal).voters"
         " and known.voters[known.regions.index(context.settings.region)] or context.new_id()",
     ),
+    # The roll call would notice the loss too.
+    edited(JournalRollCall, "hear", "not self._counts.hear(peer, message.flush_counts)", "False"),
+    edited(JournalRollCall, "__init__", "context.settings.journal_roll_call_seconds", "0.0"),
+    edited(OpenJournal, "receive", "self.roll_call.skip_trimmed(message)", "pass"),
 )
 MUTANTS.add(
     "write directly before the end",
