@@ -2,7 +2,8 @@
 
 A *replicator* is the process that sends a global table's writes to other regions. A *change row* records one write, and
 stays until every *reader*, a named log position, has passed it. A new region also gets a *backfill* of the existing
-items, and is then `filled`. A region that is *cut off* loses its undelivered changes.
+items, and is then `filled`. A region that is *cut off* loses its undelivered changes, and is refilled by a comparison
+when it returns.
 
 `regions.py` passes each request to `poll`. Then `reader_loop.py` calls `wants`, `take`, `fill_step` and `send`, which
 build the reply and send it.
@@ -125,7 +126,9 @@ class RegionFeed(Feed):
         if not was_overdue or self._clock.boottime() < self._retained_until:
             return None
         region = region_of(self._table, self._number)
-        _log.error("partition %d cuts off region %s, which is too far behind", self.hosted.partition_id, region)
+        _log.warning(
+            "partition %d gives up its changes for region %s, which needs a refill", self.hosted.partition_id, region
+        )
         return encode_cut_off(self._number)
 
     def close(self) -> None:
@@ -143,11 +146,12 @@ class RegionFeed(Feed):
         if (poll := self._end_poll()) is not None:
             rows, next_, more = poll.found
             read_ms = int(self._clock.wall() * 1000) if knows_time(self._clock) else 0
-            poll.responder.changes(
-                storage_pb2.ChangesReply(
-                    rows=rows, next=next_, more=more, cursor=self.reader.position, filled=self.filled, read_ms=read_ms
-                )
+            reply = storage_pb2.ChangesReply(
+                rows=rows, next=next_, more=more, cursor=self.reader.position, filled=self.filled, read_ms=read_ms
             )
+            if rows:
+                reply.attestations.extend(self.hosted.partition.roll_call.attestations(rows[-1].position))
+            poll.responder.changes(reply)
 
     def _end_poll(self) -> _LongPoll | None:
         poll, self._poll = self._poll, None

@@ -21,15 +21,18 @@ from trizone.cluster.features import Feature
 from trizone.cluster.runtime.clock import Clock, Trust
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.codec import make_stamp
-from trizone.dynamo.regions import OWN, RETURNED, is_global, receiving_regions
+from trizone.dynamo.regions import OWN, RETURNED, is_global, numbers_of, receiving_regions, region_of
+from trizone.dynamo.table import Table
 from trizone.storagenode.connections.router_connection import Responder
 from trizone.storagenode.feeds.feed import Consumer
 from trizone.storagenode.feeds.reader_loop import ReaderLoop
 from trizone.storagenode.feeds.region_feed import RegionFeed
 from trizone.storagenode.replicas.hosted import HostedReplica
+from trizone.storagenode.state.attestations import load_attestations
 from trizone.storagenode.state.changes import regional_reads as reads
 from trizone.storagenode.state.changes.readers import REGION, region_reader
 from trizone.storagenode.state.commands.regions import encode_clock, encode_tombstones
+from trizone.storagenode.state.terms import encode_term
 
 CHECKPOINT_SECONDS: Final = 0.5
 """Minimum interval between checkpoints of a region's progress. Later changes are resent after a crash."""
@@ -37,11 +40,12 @@ CHECKPOINT_SECONDS: Final = 0.5
 
 @dataclass(slots=True)
 class _LeaderState:
-    """A partition in one term of leadership: where the tombstone scan resumes, and the last CLOCK entry's position."""
+    """A partition in one term of leadership: where the tombstone scan resumes, and its last CLOCK and TERM entries."""
 
     epoch: int
     tombstones_through: bytes = b""
     clock_at: int = 0
+    term_at: int = 0
 
 
 class Regions:
@@ -66,18 +70,26 @@ class Regions:
         if table is None or not is_served or table.schema_version != request.schema_version:
             responder.refuse(hosted.not_serving())
             return
+        compared_with = request.digest.number or request.read_range.number
+        if compared_with and not hosted.partition.roll_call.has_passed(compared_with):
+            responder.refuse(hosted.not_serving())
+            return
         match kind:
             case "read_changes":
                 self._read_changes(hosted, request.read_changes, responder)
             case "read_region":
-                responder.region(self._state(hosted, request.read_region))
+                reply = self._state(hosted, request.read_region)
+                self._add_history(hosted, table, request.read_region, reply)
+                responder.region(reply)
             case "drop_tombstones":
                 responder.write(self._drop_tombstones(hosted, request.drop_tombstones))
             case "digest":
                 responder.digest(reads.digest_of(hosted.store, table, request.digest))
             case _:
                 now_ms = int(self._clock.wall() * 1000)
-                responder.range(reads.range_of(hosted.store, table, request.read_range, now_ms))
+                responder.range(
+                    reads.range_of(hosted.store, table, request.read_range, now_ms, hosted.partition.roll_call)
+                )
 
     def _of(self, hosted: HostedReplica) -> _LeaderState:
         led = self._led.get(hosted)
@@ -87,7 +99,10 @@ class Regions:
 
     def _read_changes(self, hosted: HostedReplica, request: storage_pb2.ReadChanges, responder: Responder) -> None:
         feed = self._loop.feed(hosted, region_reader(request.number))
-        if isinstance(feed, RegionFeed):
+        roll_call = hosted.partition.roll_call
+        if request.HasField("term") and not (roll_call.has_passed(request.number) and request.term == roll_call.term):
+            responder.changes(storage_pb2.ChangesReply(needs_roll_call=True))
+        elif isinstance(feed, RegionFeed):
             feed.poll(request, responder)
             self._loop.advance(hosted)
         elif request.number in hosted.partition.readers.cut_off:
@@ -111,6 +126,28 @@ class Regions:
             led.clock_at = hosted.propose(encode_clock(stamp))
         return reads.state_of(hosted.store, partition.readers, request.number, request.taken)
 
+    def _add_history(
+        self, hosted: HostedReplica, table: Table, request: storage_pb2.ReadRegion, reply: storage_pb2.RegionReply
+    ) -> None:
+        """Hear the request's roll call, and add what it asks about this partition's history and the other region's."""
+        partition, roll_call = hosted.partition, hosted.partition.roll_call
+        reply.epoch, end = partition.applied.epoch, partition.readers.span.end
+        if request.HasField("roll_call") and request.roll_call.epoch == reply.epoch:
+            led, testimonies = self._of(hosted), request.roll_call.testimonies
+            if not roll_call.hear(request.number, testimonies, hosted.partition_id, hosted.keys, sealed=bool(end)):
+                reply.went_back = True
+            elif not roll_call.has_passed(request.number) and led.term_at <= partition.applied.position:
+                led.term_at = hosted.propose(encode_term(request.roll_call.term))
+        if roll_call.has_passed(request.number):
+            reply.term = roll_call.term
+            reply.attestations.extend(roll_call.attestations(end or partition.applied.position))
+            for each in reply.attestations:
+                each.floor = partition.items.clock.history.floor
+        if request.testifies:
+            numbers = numbers_of(table, region_of(table, request.number))
+            reply.testimony.low, reply.testimony.high = hosted.keys.low, hosted.keys.high
+            reply.testimony.attestations.extend(load_attestations(hosted.store, numbers))
+
     def _drop_tombstones(self, hosted: HostedReplica, request: storage_pb2.DropTombstones) -> storage_pb2.WriteReply:
         """Scan the next slice of tombstones, and propose to delete those up to `request.stamp`.
 
@@ -121,7 +158,7 @@ class Regions:
         assert table is not None
         numbers = None  # any origin
         if not request.orphans:
-            present = {replica.number for replica in receiving_regions(table)}
+            present = {number for replica in receiving_regions(table) for number in numbers_of(table, replica.region)}
             numbers = frozenset({OWN, RETURNED} | present)
         found, led.tombstones_through = reads.old_tombstones(
             hosted.store, led.tombstones_through, request.stamp, numbers, request.position
@@ -129,7 +166,9 @@ class Regions:
         if found:
             clock, highest = hosted.partition.items.clock, max(tombstone.stamp for tombstone in found)
             # The clock's floor remembers the highest deleted stamp. Its entry is proposed together with the deletion.
-            if highest > clock.floor and (clock.has_stamps_ahead or self._topology().enabled(Feature.AGREED_TIME)):
+            if highest > clock.floor and (
+                clock.has_stamps_ahead or self._topology().required_level >= Feature.AGREED_TIME
+            ):
                 hosted.payloads.append(clock.raise_floor(highest))
             hosted.propose(encode_tombstones(found))
         return storage_pb2.WriteReply(dropped=len(found), more=bool(led.tombstones_through))

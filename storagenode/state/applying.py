@@ -26,8 +26,9 @@ from trizone.dynamo.change import encode_change, encode_touch
 from trizone.dynamo.codec import stamp_milliseconds
 from trizone.dynamo.regions import is_global
 from trizone.dynamo.table import Table, decode_table
-from trizone.replication.messages import NORMAL, Entry
+from trizone.replication.messages import FIRST_OF_EPOCH, NORMAL, Entry
 from trizone.storagenode.state import expiry as expiries
+from trizone.storagenode.state.attestations import save_attestations
 from trizone.storagenode.state.blocks import save_fence
 from trizone.storagenode.state.changes import stream_shards
 from trizone.storagenode.state.changes.readers import ChangeReaders
@@ -60,6 +61,7 @@ from trizone.storagenode.state.index_rows import add_rows
 from trizone.storagenode.state.indexes import LocalIndexes, local_indexes_of
 from trizone.storagenode.state.lineage import Lineage, SealCommand, apply_seal
 from trizone.storagenode.state.regional import save_taken
+from trizone.storagenode.state.terms import TermCommand, begin_term, end_term, seal_terms
 from trizone.storagenode.state.transactions.marks import Marks, MarkUpdates
 from trizone.storagenode.state.transactions.tokens import TokenUpdates
 from trizone.storagenode.storage import layout
@@ -124,7 +126,7 @@ class WriteBatchBuilder:
         self._indexes = before.indexes
 
     def add(self, entry: Entry) -> None:
-        """Add the effects of the next entry. Raft's own entries only advance the applied position.
+        """Add the effects of the next entry. Raft's own entries advance the applied position, and may end a term.
 
         Raises StoreLocked if the entry needs encryption keys that are not in memory, or names such keys.
         """
@@ -137,6 +139,8 @@ class WriteBatchBuilder:
             if takes_effect and (operation_id := self._add_command(command, position)):
                 self.ids.append(operation_id)
                 self._positions.append(position)
+        elif entry.kind == FIRST_OF_EPOCH and self._is_global:
+            end_term(entry.position - 1, self._store, self.batch)
         self._last_entry = entry
 
     def _add_command(self, command: commands.Command, position: int) -> int:
@@ -178,6 +182,7 @@ class WriteBatchBuilder:
                 stream_shards.apply(command, position, self.readers.streams, self._store, self.batch)
                 return 0
             case SealCommand():
+                seal_terms(command, self._store, self.batch)
                 self.lineage = apply_seal(self.lineage, command, self._store, self.batch)
                 self.readers = self.readers.sealed(self.lineage, self.batch)
                 return 0
@@ -185,7 +190,7 @@ class WriteBatchBuilder:
                 if self.expiry is not None:
                     self.expiry = self.expiry.apply(command, self.batch, self._current_item)
                 return 0
-            case RegionalCommand() | TombstonesCommand() | ClockCommand() | CutOffCommand():
+            case RegionalCommand() | TombstonesCommand() | ClockCommand() | CutOffCommand() | TermCommand():
                 self._add_region_command(command, position)
                 return 0
             case RewindCommand() | FloorCommand():
@@ -245,7 +250,7 @@ class WriteBatchBuilder:
                 self._finish_attempts(attempts, command.stamp, position, commit=command.commit)
 
     def _add_region_command(
-        self, command: RegionalCommand | TombstonesCommand | ClockCommand | CutOffCommand, position: int
+        self, command: RegionalCommand | TombstonesCommand | ClockCommand | CutOffCommand | TermCommand, position: int
     ) -> None:
         match command:
             case RegionalCommand():
@@ -255,6 +260,12 @@ class WriteBatchBuilder:
                 if command.position:  # 0 for rows that come from a comparison of regions, not from a source's log
                     self.regional[command.source] = command.position
                     save_taken(self.batch, command.source, command.position)
+                if command.attested is not None:
+                    save_attestations(command.attested, self._store, self.batch)
+                    if command.attested.floor > self.history.floor:
+                        self._add_clock_command(FloorCommand(command.attested.floor), position)
+            case TermCommand():
+                begin_term(command, self._store, self.batch)
             case TombstonesCommand():
                 for tombstone in command.tombstones:
                     self._delete_tombstone(tombstone)

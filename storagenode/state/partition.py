@@ -34,6 +34,7 @@ from trizone.storagenode.state.indexes import LocalIndexes, local_indexes_of
 from trizone.storagenode.state.items import Items
 from trizone.storagenode.state.lineage import load_lineage
 from trizone.storagenode.state.query import PartitionPage, run_slice
+from trizone.storagenode.state.region_roll_call import RegionRollCall
 from trizone.storagenode.state.regional import Regional
 from trizone.storagenode.state.row_agreement import RowSums, runs
 from trizone.storagenode.state.stale_reads import RowHistory, StaleReads
@@ -84,7 +85,8 @@ class PartitionMachine:
         self.readers = load_readers(store, self._applied_schema)
         self.expiry = load_expiry(store, self._applied_schema)
         self._index_rows = IndexRows(store, items)
-        self._regional = Regional(store, items)
+        self.roll_call = RegionRollCall(store)
+        self._regional = Regional(store, items, self.roll_call)
         self._blocks = BlockWrites(store, items)
         self._may_have_changes = True
         self._set_schema(self._applied_schema, self._applied_local)

@@ -8,7 +8,8 @@ where the stamp is a hybrid logical timestamp. A source sends changes in positio
 acknowledgement. A change at or below its last accepted position is therefore a duplicate, however late it arrives.
 
 Rows without a position come from a comparison of two regions. They are refused if they arrive late, because the
-tombstones that supersede them may have been deleted by then.
+tombstones that supersede them may have been deleted by then. A tombstone also wins against the item with its very
+version: that is how a comparison removes an item whose real tombstone no longer exists.
 
 Rows from a journal, the log that orders a strongly consistent table's writes, are in their final order already. So each
 is written, under this partition's own clock.
@@ -18,7 +19,7 @@ from __future__ import annotations
 
 import struct
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Final
 
 from trizone.cluster.failures import failure_of
@@ -26,11 +27,13 @@ from trizone.cluster.wire import storage_pb2
 from trizone.dynamo import codec
 from trizone.dynamo.codec import stamp_milliseconds
 from trizone.dynamo.errors import ApiError, internal
-from trizone.dynamo.regions import AHEAD_MS_MAX, Version, number_of, region_of
+from trizone.dynamo.regions import AHEAD_MS_MAX, NOT_READY, Version, number_of, region_of
 from trizone.dynamo.table import Table
+from trizone.storagenode.state.attestations import attested_by
 from trizone.storagenode.state.commands.regions import RegionalRow, SourcePartition, encode_regional
 from trizone.storagenode.state.in_flight import InFlight
 from trizone.storagenode.state.items import Items
+from trizone.storagenode.state.region_roll_call import RegionRollCall
 from trizone.storagenode.state.writes.decisions import Answer, Propose
 from trizone.storagenode.state.writes.evaluation import Changed
 from trizone.storagenode.storage.store import StoreRows, WriteBatch
@@ -47,17 +50,23 @@ _TAKEN: Final = b"taken region "
 
 @dataclass(slots=True)
 class _Outcome:
-    """The winning rows, the number of losing rows, and the source position of a row that a transaction blocks."""
+    """The winning rows, the number of losing rows, and the source position of a row that a transaction blocks.
+
+    The two lists have the keys of a comparison's rows that were left out.
+    """
 
     rows: list[RegionalRow]
     lost: int = 0
     blocked_at: int = 0
+    below_floor: list[bytes] = field(default_factory=list)
+    locked: list[bytes] = field(default_factory=list)
 
 
 class Regional:
     """Resolves conflicts with other regions' writes, and tracks the last accepted position of each source."""
 
-    def __init__(self, store: StoreRows, items: Items) -> None:
+    def __init__(self, store: StoreRows, items: Items, roll_call: RegionRollCall) -> None:
+        self._roll_call = roll_call
         self._store = store
         self._items = items
         self._taken: dict[SourcePartition, int] = {}  # a cache of the positions in the store
@@ -98,34 +107,59 @@ class Regional:
         # `life` is the journal's id, or else identifies the incarnation of the sending region's replica.
         if (write.life if write.from_journal else None) != (table.journal and table.journal.id):
             return Answer(failure_of(internal("The table's consistency mode has changed")), 0)
+        if write.number and write.rows and not self._roll_call.has_passed(write.number):
+            waiting = f"A partition in {table.region} waits for the other region to confirm its history"
+            return Answer(failure_of(ApiError(NOT_READY, waiting)), 0)
         source = SourcePartition(write.life, write.source)
         accepted, depends_on = (0, 0)  # the source's last accepted position, and our entry in flight that holds it
         if write.position:  # 0 for rows from a comparison
             depends_on, accepted = self._in_flight.get(source) or (0, self.taken(source))
             if write.position <= accepted:
-                return Answer(storage_pb2.WriteReply(taken=write.position), depends_on)
+                return Answer(self._reply(write, write.position, _Outcome([]), depends_on), depends_on)
         if not write.from_journal and (error := _request_error(write, table, wall_ms, takes_future)) is not None:
             return Answer(failure_of(error), 0)
         rows = [row for row in write.rows if not write.position or row.position > accepted]
         if write.from_journal:
             outcome = _Outcome([self._accept_ordered(row, table, wall_ms, position) for row in rows])
         else:
-            outcome = self._resolve(rows, table, wall_ms, position)
+            outcome = self._resolve(
+                rows, table, wall_ms, position, self._items.clock.floor if write.checks_floor else 0
+            )
         taken = write.position
         if outcome.blocked_at:
             taken = max(accepted, outcome.blocked_at - 1)
-        reply = storage_pb2.WriteReply(taken=taken, lost=outcome.lost, won=len(outcome.rows))
-        if not outcome.rows and taken <= accepted:
-            return Answer(reply, depends_on)
+        only_attests = bool(write.attestations) and not write.rows
+        if not outcome.rows and taken <= accepted and not only_attests:
+            if write.number and not write.position:  # its rows may have lost against writes that are not committed yet
+                depends_on = max((self._items.current(row.key)[1] for row in rows), default=0)
+            return Answer(self._reply(write, taken, outcome, depends_on), depends_on)
         if write.position:
             self._in_flight.put(source, position, taken)
         clock = self._items.clock.next_stamp(wall_ms)
-        return Propose(encode_regional(source, taken, clock, outcome.rows), reply)
+        entry = encode_regional(source, taken, clock, outcome.rows, attested_by(write, taken))
+        return Propose(entry, self._reply(write, taken, outcome, position))
 
-    def _resolve(self, rows: list[storage_pb2.RegionalRow], table: Table, wall_ms: int, position: int) -> _Outcome:
+    def _reply(
+        self, write: storage_pb2.RegionalWrite, taken: int, outcome: _Outcome, position: int
+    ) -> storage_pb2.WriteReply:
+        """Build the reply, which is sent once the entry at `position` is committed."""
+        reply = storage_pb2.WriteReply(
+            taken=taken,
+            lost=outcome.lost,
+            won=len(outcome.rows),
+            below_floor=outcome.below_floor,
+            locked=outcome.locked,
+        )
+        if write.number and write.position:
+            reply.attestations.extend(self._roll_call.attestations(max(position, self._store.applied().position)))
+        return reply
+
+    def _resolve(
+        self, rows: list[storage_pb2.RegionalRow], table: Table, wall_ms: int, position: int, floor: int
+    ) -> _Outcome:
         """Put the winning rows in flight, in order, up to the first that a transaction blocks.
 
-        A blocked row from a comparison is only skipped.
+        A blocked row from a comparison is only skipped. So is a missing item with a stamp up to `floor`.
         """
         outcome = _Outcome([])
         for row in rows:
@@ -133,10 +167,15 @@ class Regional:
                 outcome.blocked_at = row.position
                 if row.position:
                     break
-                continue  # the next comparison finds it again
+                outcome.locked.append(row.key)
+                continue
             version = Version(row.stamp, row.region)
             local = self.local_version(row.key, table)
-            if local is not None and version <= local:
+            if local is None and 0 < row.stamp <= floor and not row.deleted:
+                outcome.below_floor.append(row.key)
+                continue
+            removes = row.deleted and version == local and self._items.current(row.key)[0].stored is not None
+            if local is not None and version <= local and not removes:
                 outcome.lost += version != local  # an equal version is a duplicate, not a conflict
                 continue
             outcome.rows.append(self._accept_row(row, table, position))
@@ -185,7 +224,7 @@ def _is_ahead(stamp: int, wall_ms: int) -> bool:
 
 def _request_error(write: storage_pb2.RegionalWrite, table: Table, wall_ms: int, takes_future: bool) -> ApiError | None:
     """Return the reason to reject the whole request, if any."""
-    if not write.position and abs(wall_ms - write.read_ms) > LATE_MS_MAX:
+    if write.rows and not write.position and abs(wall_ms - write.read_ms) > LATE_MS_MAX:
         return internal("The rows were read too long ago, or the regions' clocks differ")
     # A sender that is still ahead expires items early. Refusing its deletes lets the operator save the items here.
     takes_future = takes_future and 0 < write.read_ms <= wall_ms + AHEAD_MS_MAX

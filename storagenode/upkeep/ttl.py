@@ -22,6 +22,7 @@ from trizone.storagenode.replicas.directory import ReplicaDirectory
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.state.expiry import row_keys
 from trizone.storagenode.storage.integrity.verification import Verification
+from trizone.storagenode.upkeep.expiry_guard import ExpiryGuard
 
 BATCH_ROWS: Final = 100
 """Items deleted before the sweep yields to the event loop."""
@@ -35,7 +36,8 @@ STEP_POLL_INTERVAL_S: Final = 0.005
 class TimeToLive:
     """The background loop that sweeps a node's partitions for expired items every `interval` seconds."""
 
-    def __init__(self, clock: Clock, replicas: ReplicaDirectory, interval: float) -> None:
+    def __init__(self, clock: Clock, replicas: ReplicaDirectory, interval: float, guard: ExpiryGuard) -> None:
+        self._guard = guard
         self._clock = clock
         self._watchlist = replicas.watchlist(lambda hosted: hosted.partition.expiry is not None)
         self._interval = interval
@@ -105,7 +107,7 @@ class TimeToLive:
             expiry = hosted.partition.expiry
             if expiry is None or not hosted.owns_keys:
                 return expiry is None
-            if not may_delete_by_age(self._clock):
+            if not may_delete_by_age(self._clock) or not self._guard.allows(hosted):
                 return True
             rows = expiry.due(hosted.store, now, after, BATCH_ROWS)
             if not rows:

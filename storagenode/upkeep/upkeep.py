@@ -11,6 +11,7 @@ from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.snapshots.snapshots import Snapshots
 from trizone.storagenode.storage.checkpoints.schedule import Schedule
 from trizone.storagenode.upkeep.checkpointing import Checkpointing
+from trizone.storagenode.upkeep.expiry_guard import ExpiryGuard
 from trizone.storagenode.upkeep.locking import Locking
 from trizone.storagenode.upkeep.repair import Repairs
 from trizone.storagenode.upkeep.restoring import restore_postponed
@@ -34,7 +35,8 @@ class NodeUpkeep:
         self.repairs = Repairs(parts, snapshots.copier, snapshots.installer)
         self.scrub = Scrub(parts, self.repairs, LoadDetector(parts.clock, received))
         self.settling = TransactionResolver(parts, calls)
-        self.expiry = TimeToLive(parts.clock, parts.replicas, parts.settings.ttl_sweep_interval)
+        guard = ExpiryGuard(parts.clock, parts.topology, parts.settings.region_retention)
+        self.expiry = TimeToLive(parts.clock, parts.replicas, parts.settings.ttl_sweep_interval, guard)
         self.locking = Locking(parts, snapshots.installer)  # of replicas that lack their encryption keys
         self.rewinding = Rewinding(parts)  # of partitions' clocks that are in the future
         self.loops = [self.scrub.run, self.scrub.run_comparing, self.settling.run, self.expiry.run, self.locking.run]

@@ -18,6 +18,7 @@ from pathlib import Path
 
 from tests.simulation.harness.seeds import for_seed
 from tests.simulation.harness.trace import Trace
+from tests.simulation.healing.scenario import draw_healing, run_healing
 from tests.simulation.identity.scenario import draw_identity, run_identity
 from tests.simulation.reach.handlers import entered_in, node_handlers, record_to, report
 from tests.simulation.scenarios.backups import BackupsPlan, run_backups
@@ -41,6 +42,7 @@ from tests.simulation.swarm.scenario import run_swarm
 SCENARIOS = {
     "storm": (lambda _: Plan(), run_storm),
     "regions": (lambda _: RegionsPlan(), run_regions),
+    "healing": (draw_healing, run_healing),
     "strong": (draw_strong, run_strong),
     "splits": (draw_plan, run_splits),
     "overload": (draw_overload, run_overload),
@@ -68,7 +70,8 @@ def main() -> int:
         choices=tuple(SCENARIOS),
         default="storm",
         help="one cluster, several, a strong table, many splits, overload, triggers, backups, loads, keys, vectors, "
-        "size, lazy partitions, wrong clocks, short storms that aim at recovery, clones and moves, or sick nodes",
+        "size, lazy partitions, wrong clocks, short storms that aim at recovery, clones and moves, sick nodes, "
+        "or absent and restored regions",
     )
     parser.add_argument("--first", type=int, default=1, help="the first seed")
     parser.add_argument("--count", type=int, default=20, help="how many seeds")

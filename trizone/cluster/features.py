@@ -151,6 +151,10 @@ class Feature(IntEnum):
     """A restored region adds an offset to the journal positions that a strong table's partitions remember. They would
     ignore an older replicator's writes. This concerns one region alone, so it begins with the required level."""
 
+    HEALING_LINKS = 41
+    """Regions attest each other's positions and refill their links: TERM entries, attestations in REGIONAL entries, and
+    `link` in a table's replicas. A region begins with its required level, and a link once both its regions have it."""
+
 
 SUPPORTED_LEVEL = int(max(Feature))
 """The highest level that this version can read."""

@@ -192,7 +192,7 @@ class StorageNodeSettings(Settings, frozen=True, kw_only=True, forbid_unknown_fi
     """How many bytes of changes the partitions that this node leads keep while the archive is away. Beyond that, their
     tables lose their recovery windows."""
     region_retention: Seconds = 72_000.0
-    """How long undelivered changes of a global table are kept for a region before it is cut off."""
+    """How long undelivered changes of a global table are kept for a region. After that, it needs a refill."""
 
 
 class AutoAdminSettings(Settings, frozen=True, kw_only=True, forbid_unknown_fields=True):
@@ -409,6 +409,8 @@ class ReplicatorSettings(Settings, frozen=True, kw_only=True, forbid_unknown_fie
     """How often tables are compared with those of other regions."""
     tombstone_seconds: Seconds = 300.0
     """How long a tombstone is kept after every region has the delete."""
+    tombstone_bytes_max: Bytes = 64 << 20
+    """The size of a partition's tombstones above which they are no longer kept for an absent region."""
     journal_bytes_max: Bytes = 4 << 30
     """The size of this region's journals above which a strong table that waits for a region refuses writes."""
     journal_roll_call_seconds: Annotated[float, Meta(ge=0)] = 4.0

@@ -19,7 +19,7 @@ from typing import Final, NamedTuple
 import msgspec
 
 from trizone.dynamo.definition.field_rules import Scope, defaults_in, values_in
-from trizone.dynamo.table import Attachments, Insights, RegionReplica, ReplicaSettings, Table
+from trizone.dynamo.table import Attachments, Insights, LinkRecord, RegionReplica, ReplicaSettings, Table
 
 OWN: Final = 0
 """The origin number of this region's own writes."""
@@ -29,6 +29,9 @@ FIRST_OTHER: Final = 2
 
 AHEAD_MS_MAX: Final = 60_000
 """A change stamped further ahead of the local clock does not advance that clock, because one of them must be wrong."""
+
+NOT_READY: Final = "RegionNotReady"
+"""The failure type for changes that a region cannot take yet, as just after an election or a change of the link."""
 
 REQUEST_S: Final = 30.0
 """How long a caller waits for another region's answer. An older request changes nothing."""
@@ -57,8 +60,13 @@ def number_of(table: Table, region: str) -> int | None:
     """The origin number for replicated writes of a region; None if that region is not known here yet."""
     if region == table.region:
         return RETURNED
-    found = [number for number, name in enumerate(table.origins) if name == region and number >= FIRST_OTHER]
+    found = numbers_of(table, region)
     return found[-1] if found else None
+
+
+def numbers_of(table: Table, region: str) -> list[int]:
+    """All origin numbers that another region has had here, oldest first."""
+    return [number for number, name in enumerate(table.origins) if name == region and number >= FIRST_OTHER]
 
 
 def replica_of(table: Table, region: str) -> RegionReplica | None:
@@ -101,7 +109,8 @@ def with_entry(table: Table, entry: RegionReplica) -> Table:
     known = replica_of(table, entry.region)
     if known is not None and _age(known) >= _age(entry):
         return table
-    if entry.region == table.region and entry.state in PRESENT:
+    rejoins = entry.rejoined and entry.state in PRESENT and known is not None
+    if entry.region == table.region and entry.state in PRESENT and not rejoins:
         return _left_meanwhile(table)
     if entry.region == table.region:
         number, origins = OWN, table.origins
@@ -112,10 +121,24 @@ def with_entry(table: Table, entry: RegionReplica) -> Table:
     state = entry.state
     if state in ("FILLING", "ACTIVE") and entry.region != table.region:
         state = "FILLING"  # it exists, but has no data from this region yet
-    changed = RegionReplica(entry.region, number, entry.since, state, entry.by)
+    elif rejoins:
+        state = "ACTIVE"
+    changed = RegionReplica(entry.region, number, entry.since, state, entry.by, entry.rejoined)
     others = tuple(replica for replica in table.replicas if replica.region != entry.region)
     replicas = tuple(sorted((*others, changed), key=lambda replica: replica.region))
-    return msgspec.structs.replace(table, origins=origins, replicas=replicas)
+    table = msgspec.structs.replace(table, origins=origins, replicas=replicas)
+    return _with_links_to_refill(table, changed) if rejoins else table
+
+
+def _with_links_to_refill(table: Table, rejoined: RegionReplica) -> Table:
+    """Mark the links of a region that has rejoined as broken, with both sides trusted (see `link_states`)."""
+    replicas = list(table.replicas)
+    for index, other in enumerate(replicas):
+        ends = tuple(sorted((table.region, other.region)))
+        if other in receiving_regions(table) and rejoined.region in ends:
+            link = LinkRecord("BROKEN", other.link.generation, rejoined.since, trusted=ends, lacks_tombstones=True)
+            replicas[index] = msgspec.structs.replace(other, link=link)
+    return msgspec.structs.replace(table, replicas=tuple(replicas))
 
 
 def _left_meanwhile(table: Table) -> Table:

@@ -147,12 +147,31 @@ class Insights(Base, frozen=True):
     changed: float  # seconds since the epoch
 
 
+class LinkRecord(Base, frozen=True):
+    """This region's view of its link to another region of a global table. `dynamo.link_states` has the rules."""
+
+    state: Literal["INTACT", "BROKEN", "REFILLING", "HELD", "DISSOLVED"] = "INTACT"
+    generation: int = 0
+    since_ms: int = 0
+    """Since when the other region may lack changes, in milliseconds since the epoch; 0 while the link is intact."""
+    went_back: tuple[str, ...] = ()
+    """Those of the two regions that have lost part of their history since the link was last intact."""
+    trusted: tuple[str, ...] = ()
+    undecided: int = 0
+    lacks_tombstones: bool = False
+    """Whether this region deletes tombstones without waiting for the other, or has done so since then."""
+    intact_number: int = 0
+    """The other region's origin number when the link was last intact; 0 if it still has that number."""
+    owed_comparisons: int = 0
+    """How many other links were refilled since this one was compared."""
+
+
 class RegionReplica(Base, frozen=True):
     """A region's membership in a global table, as seen by one region. `dynamo.regions` has the rules.
 
     `number` identifies the region in local item headers and names its change reader; a region that rejoins gets a new
     one. `since` is the time of the addition or removal in milliseconds since the epoch, and the later one wins. `by` is
-    the region that received the request.
+    the region that received the request. A region that has `rejoined` keeps the items of its earlier membership.
     """
 
     region: str
@@ -160,6 +179,8 @@ class RegionReplica(Base, frozen=True):
     since: int
     state: Literal["CREATING", "FILLING", "ACTIVE", "DELETING", "REMOVED", "CUT_OFF", "CREATION_FAILED"] = "CREATING"
     by: str = ""
+    rejoined: bool = False
+    link: LinkRecord = LinkRecord()
 
 
 class Journal(Base, frozen=True):

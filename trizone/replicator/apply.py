@@ -11,37 +11,29 @@ a comparison, called *mending*, have no positions.
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Iterable, Sequence
+from collections.abc import Awaitable, Callable, Iterable, Iterator, Sequence
 from typing import Final, Protocol, TypeVar
 
 from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.requests.call import Call, PartitionSplitError, StalePlanError
-from trizone.cluster.requests.partition_map import RoutingView
 from trizone.cluster.wire import regions_pb2, storage_pb2
 from trizone.dynamo.errors import ApiError
-from trizone.dynamo.regions import PRESENT, replica_of
-from trizone.dynamo.table import Table
+from trizone.dynamo.link_states import explanation, is_paused
+from trizone.dynamo.regions import NOT_READY
+from trizone.dynamo.table import RegionReplica, Table
+from trizone.replicator.missing_rows import MissingRow, judge
+from trizone.replicator.naming import NotInRegionError, PartitionCaller, checked_number, named_link, succeeded
 
 ATTEMPTS_MAX: Final = 5
 """Maximum attempts at a request while the table keeps changing."""
 
+TURN_ROWS: Final = 128
+TURN_BYTES: Final = 512 << 10
+"""A partition gets a large request in turns of this size, between which it serves its clients."""
+
 R = TypeVar("R")
-
-
-class NotInRegionError(Exception):
-    """The request names something that this region does not have. The message is one plain sentence."""
-
-
-class ApplyCaller(RoutingView, Protocol):
-    """The part of the request executor that applying and comparing use."""
-
-    async def call(self, call: Call) -> storage_pb2.Reply:
-        """Send a request to a partition and return its reply, never a refusal. Raises ApiError."""
-        ...
-
-    async def call_all(self, calls: Sequence[Call]) -> list[storage_pb2.Reply | ApiError]:
-        """Send all calls, and return the reply or error of each, in order."""
-        ...
+_Rows = Sequence[storage_pb2.RegionalRow]
+_Mend = regions_pb2.MendRequest
 
 
 class ApplyCatalog(Protocol):
@@ -57,31 +49,17 @@ class ApplyCatalog(Protocol):
         ...
 
 
-def named_table(topology: Topology, own_region: str, name: regions_pb2.TableName) -> Table:
-    """Return the local table that another region's request names. Raises NotInRegionError.
-
-    Both regions must be current replicas (`PRESENT`), and must have joined at the times that the sender states:
-    `name.since` for this region, and `name.life` for the sender, `name.region`. So a region that left and rejoined is
-    not confused with its earlier replica.
-    """
-    if name.to_region != own_region:
-        raise NotInRegionError(f"This is region {own_region}, not {name.to_region}")
-    table = topology.table_named(name.table)
-    # Only a global table has a `region`.
-    if table is None or not table.region or table.status in ("CREATING", "DELETING"):
-        raise NotInRegionError(f"Region {own_region} has no global table {name.table} yet")
-    mine, theirs = replica_of(table, own_region), replica_of(table, name.region)
-    if mine is None or mine.since != name.since or mine.state not in PRESENT:
-        raise NotInRegionError(f"Table {name.table} in region {own_region} is not the replica that {name.region} means")
-    if theirs is None or theirs.since != name.life or theirs.state not in PRESENT:
-        raise NotInRegionError(f"Region {name.region} is no replica of table {name.table} that {own_region} knows of")
-    return table
-
-
 class RegionApplier:
-    """Serves `Regions/Apply` and `Regions/Mend`."""
+    """Serves `Regions/Apply` and `Regions/Mend`. `save` keeps the items that a refill is about to remove."""
 
-    def __init__(self, region: str, catalog: ApplyCatalog, requests: ApplyCaller) -> None:
+    def __init__(
+        self,
+        region: str,
+        catalog: ApplyCatalog,
+        requests: PartitionCaller,
+        save: Callable[[Table, RegionReplica, _Rows], Awaitable[None]],
+    ) -> None:
+        self._save = save
         self._region = region
         self._catalog = catalog
         self._requests = requests
@@ -116,57 +94,114 @@ class RegionApplier:
         return error_reply("The table's partitions or schema changed during every attempt")
 
     async def _apply(self, request: regions_pb2.ApplyRequest) -> regions_pb2.ApplyReply:
-        table = named_table(self._catalog.topology, self._region, request.table)
-        calls = [
-            Call(
-                table,
-                rows[0].key,  # routes the call to the partition of all these rows
-                storage_pb2.RegionalWrite(
-                    life=request.table.life,
-                    source=request.source,
-                    position=request.position,
-                    rows=rows,
-                    read_ms=request.read_ms,
-                ),
-            )
-            for rows in by_partition(self._requests.topology, table, request.rows)
-        ]
+        table, entry = named_link(self._catalog.topology, self._region, request.table)
+        if is_paused(entry.link):
+            return regions_pb2.ApplyReply(error_type=NOT_READY, error=explanation(table, entry))
+        groups = by_partition(self._requests.topology, table, request.rows)
+        queues = [self._writes(request, entry, rows) for rows in groups]
         reply = regions_pb2.ApplyReply(taken=request.position)
-        for result in await self._requests.call_all(calls):
-            if isinstance(result, ApiError):
-                raise result
-            if result.HasField("failure"):
-                return regions_pb2.ApplyReply(error_type=result.failure.type, error=result.failure.message)
-            reply.taken = min(reply.taken, result.write.taken)  # the sender resends what any partition has not taken
-            reply.won += result.write.won
-            reply.lost += result.write.lost
+        while queues := [queue for queue in queues if queue]:
+            results = await self._requests.call_all([Call(table, queue[0].rows[0].key, queue[0]) for queue in queues])
+            for queue, result in zip(queues, results, strict=True):
+                if isinstance(result, ApiError):
+                    raise result
+                if result.HasField("failure"):
+                    return regions_pb2.ApplyReply(error_type=result.failure.type, error=result.failure.message)
+                reply.won += result.write.won
+                reply.lost += result.write.lost
+                reply.attestations.extend(result.write.attestations)
+                if result.write.taken < queue.pop(0).position:  # a later turn would pass over the rest of this one
+                    reply.taken = min(reply.taken, result.write.taken)
+                    queue.clear()
         return reply
 
+    def _writes(
+        self, request: regions_pb2.ApplyRequest, entry: RegionReplica, rows: _Rows
+    ) -> list[storage_pb2.RegionalWrite]:
+        """Return the turns in which one partition takes its rows."""
+        number = checked_number(self._catalog.topology, entry)
+        writes = [
+            storage_pb2.RegionalWrite(
+                # A restored sender uses its positions again, so each refill counts them under a life of its own.
+                life=entry.number if entry.link.generation else entry.since,
+                source=request.source,
+                position=turn[-1].position,
+                rows=turn,
+                read_ms=request.read_ms,
+                number=number,
+                attestations=request.attestations if number else (),
+            )
+            for turn in turns(rows)
+        ]
+        writes[-1].position = request.position
+        return writes
+
     async def _mend(self, request: regions_pb2.MendRequest) -> regions_pb2.MendReply:
-        table = named_table(self._catalog.topology, self._region, request.table)
-        return await mend(self._requests, self._requests.topology, table, request.rows, request.read_ms)
+        table, entry = named_link(self._catalog.topology, self._region, request.table)
+        reply = regions_pb2.MendReply()
+        rows: _Rows = request.rows
+        if request.mode == _Mend.REMOVE:
+            await self._save(table, entry, rows)
+            rows = tombstones_for(rows)
+        checks_floor = request.mode in (_Mend.SKIP, _Mend.JUDGE)
+        doubted = await self._write(table, entry, rows, request.read_ms, reply, checks_floor=checks_floor)
+        kept = []
+        for row in doubted:
+            match judge(row, table, entry) if request.mode == _Mend.JUDGE else MissingRow.UNDECIDED:
+                case MissingRow.KEPT:
+                    kept.append(row)
+                case MissingRow.DELETED:
+                    reply.deleted.append(row.key)
+                case MissingRow.UNDECIDED:
+                    reply.undecided += 1
+        await self._write(table, entry, kept, request.read_ms, reply, checks_floor=False)
+        return reply
+
+    async def _write(
+        self,
+        table: Table,
+        entry: RegionReplica,
+        rows: _Rows,
+        read_ms: int,
+        reply: regions_pb2.MendReply,
+        *,
+        checks_floor: bool,
+    ) -> _Rows:
+        """Write those of a comparison's rows that win, and count them in `reply`. Return those below the floor.
+
+        `read_ms` is when the rows were read. Storage nodes refuse old reads, which could bring a deleted item back.
+        """
+        number = checked_number(self._catalog.topology, entry)
+        writes = [
+            storage_pb2.RegionalWrite(rows=group, read_ms=read_ms, number=number, checks_floor=checks_floor)
+            for group in by_partition(self._requests.topology, table, rows)
+        ]
+        if not writes:
+            return []
+        below_floor: set[bytes] = set()
+        for result in await self._requests.call_all([Call(table, write.rows[0].key, write) for write in writes]):
+            written = succeeded(result).write
+            reply.won += written.won
+            reply.lost += written.lost
+            reply.locked.extend(written.locked)
+            below_floor.update(written.below_floor)
+        return [row for row in rows if row.key in below_floor]
 
 
-async def mend(
-    requests: ApplyCaller, topology: Topology, table: Table, rows: Iterable[storage_pb2.RegionalRow], read_ms: int
-) -> regions_pb2.MendReply:
-    """Write those of a comparison's rows that win, and count them. Raises ApiError.
+def tombstones_for(rows: _Rows) -> _Rows:
+    """Return the tombstones that remove exactly these versions, and no later write."""
+    return [storage_pb2.RegionalRow(key=row.key, deleted=True, stamp=row.stamp, region=row.region) for row in rows]
 
-    `read_ms` is when the rows were read. Storage nodes refuse old reads, which could bring a deleted item back.
-    """
-    calls = [
-        Call(table, group[0].key, storage_pb2.RegionalWrite(rows=group, read_ms=read_ms))
-        for group in by_partition(topology, table, rows)
-    ]
-    reply = regions_pb2.MendReply()
-    for result in await requests.call_all(calls):
-        if isinstance(result, ApiError):
-            raise result
-        if result.HasField("failure"):
-            raise ApiError(result.failure.type, result.failure.message)
-        reply.won += result.write.won
-        reply.lost += result.write.lost
-    return reply
+
+def turns(rows: _Rows) -> Iterator[_Rows]:
+    """Cut ordered rows into turns. The rows of one position stay together."""
+    first = size = 0
+    for index, row in enumerate(rows):
+        if (index - first >= TURN_ROWS or size >= TURN_BYTES) and row.position != rows[index - 1].position:
+            yield rows[first:index]
+            first, size = index, 0
+        size += len(row.body)
+    yield rows[first:]
 
 
 def by_partition(

@@ -16,7 +16,8 @@ from trizone.cluster.catalog.conflict import Conflict
 from trizone.cluster.catalog.witnesses import WITNESSES
 from trizone.cluster.clients.catalog import COPY_TIMEOUT, CatalogClient
 from trizone.dynamo.errors import unavailable
-from trizone.dynamo.table import Table, encode_table
+from trizone.dynamo.regions import replica_of
+from trizone.dynamo.table import RegionReplica, Table, encode_table
 
 ATTEMPTS_MAX: Final = 20
 RETRY_INTERVAL_S: Final = 0.05
@@ -77,6 +78,24 @@ async def change_table(catalog: RegionCatalog, name: str, change: Callable[[Tabl
             continue
         return catalog.topology.table_named(name)
     raise unavailable(f"Table {name} was not updated, because other updates came first. Try again")
+
+
+async def change_link(
+    catalog: RegionCatalog, table: Table, entry: RegionReplica, change: Callable[[Table, RegionReplica], Table]
+) -> Table | None:
+    """Apply `change` to the newest table and entry, unless the entry's link has another state or generation by then.
+
+    Returns and raises as `change_table` does.
+    """
+
+    def guarded(newest: Table) -> Table:
+        known = replica_of(newest, entry.region)
+        if known is None or newest.id != table.id or known.since != entry.since:
+            return newest
+        is_unchanged = (known.link.state, known.link.generation) == (entry.link.state, entry.link.generation)
+        return change(newest, known) if is_unchanged else newest
+
+    return await change_table(catalog, table.name, guarded)
 
 
 async def change_journal(catalog: RegionCatalog, table: Table, change: Callable[[Table], Table]) -> None:

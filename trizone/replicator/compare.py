@@ -1,14 +1,11 @@
 """Anti-entropy: compares a table with another region's copy and repairs differences by last writer wins.
 
 Regions compare checksums of ranges of key hashes and subdivide those that differ. For the smallest ranges they exchange
-rows, and each keeps the winners; this is called *mending*. A differing range is first rechecked after a pause, because
-changes in flight also cause differences. Under steady writes some remain, so only a repair of a write that replication
-had delivered is logged as an error.
+rows, and each keeps the winners; this is called *mending*. A row is an item, or the *tombstone* that a delete leaves.
+Its *stamp* is the hybrid logical timestamp of its last write.
 
-Checksums cover the items, but not the *tombstones* that deletes leave. A row's *stamp* is the hybrid logical timestamp
-of its last write.
-
-The replicator compares periodically, after a region has left, and for `trizone regions compare`.
+A partition's *floor* is the highest stamp of a tombstone that it has deleted. An item below the floor that only one
+region has may be lost or deleted in the other. What happens to it depends on the comparison's `Purpose`.
 """
 
 from __future__ import annotations
@@ -16,23 +13,24 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import logging
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Sequence
 from dataclasses import dataclass
-from functools import partial
-from itertools import pairwise
-from typing import Final
+from enum import Enum, auto
+from typing import Any, Final, NamedTuple, TypeVar
 
-from trizone.cluster.catalog.topology import Partition, Topology
-from trizone.cluster.key_range import KeyRange
-from trizone.cluster.requests.call import Call, PartitionSplitError
-from trizone.cluster.requests.fan_out import fan_out
+from trizone.cluster.runtime.tasks import start, stop, unwrap
 from trizone.cluster.wire import regions_pb2, storage_pb2
 from trizone.dynamo.errors import ApiError
-from trizone.dynamo.keys import HASH_SIZE
+from trizone.dynamo.link_states import explanation, is_paused
 from trizone.dynamo.regions import replica_of
 from trizone.dynamo.table import Table
-from trizone.replicator.apply import ApplyCaller, NotInRegionError, mend, named_table
+from trizone.replicator.apply import RegionApplier, tombstones_for
+from trizone.replicator.naming import (
+    name_for,
+    reversed_name,
+)
 from trizone.replicator.peers import CALL_TIMEOUT_S, PeerError, PeerRegions
+from trizone.replicator.ranges import WHOLE, HashRange, RangeReader
 
 FIRST_RANGES: Final = 16
 """A comparison begins with this many ranges."""
@@ -43,130 +41,95 @@ SMALL_ITEMS: Final = 200
 RECHECK_DELAY_S: Final = 1.0
 PEER_SLOWDOWN_MAX: Final = 4
 """The other region may take this many times as long for its checksums, on top of the usual timeout."""
-_ALL_STAMPS: Final = 1 << 64
-_HASH_COUNT: Final = 1 << 8 * HASH_SIZE
-_MODULUS: Final = 1 << 128
-"""Checksums are 16 bytes long, and add up modulo this."""
+RANGES_AT_ONCE: Final = 8
+"""How many small ranges are mended at the same time, so that a far region's round trips overlap."""
+RETRY_DELAYS_S: Final = (0.1, 0.2, 0.5, 1.0, 2.0, 4.0)
+"""A comparison outlasts an election or a transaction's lock, since it would have to start over."""
 
 _Rows = Sequence[storage_pb2.RegionalRow]
+_Mend = regions_pb2.MendRequest
+_Reply = TypeVar("_Reply", regions_pb2.DigestReply, regions_pb2.RowsReply, regions_pb2.MendReply)
 
 _log = logging.getLogger(__name__)
 
 
-@dataclass(frozen=True, slots=True)
-class HashRange:
-    """The partition key hashes from `low` to `high`, both included, as integers."""
+class Purpose(Enum):
+    """Why a table is compared."""
 
-    low: int
-    high: int
-
-    def cut(self, parts: int) -> list[HashRange]:
-        """Split the range into parts of nearly equal length."""
-        size = self.high - self.low + 1
-        bounds = [self.low + size * part // parts for part in range(parts + 1)]
-        return [HashRange(low, high - 1) for low, high in pairwise(bounds) if low < high]
-
-    def to_wire(self) -> regions_pb2.Range:
-        return regions_pb2.Range(low=self.low.to_bytes(HASH_SIZE, "big"), high=self.high.to_bytes(HASH_SIZE, "big"))
+    SCRUB = auto()
+    """Periodically, after a region has left, and for `trizone regions compare`. Changes in flight also cause
+    differences, so these are rechecked after a pause, and only the repair of a delivered write is logged as an error.
+    An item below the floor is copied only while all links are intact."""
+    REFILL = auto()
+    """A link had a gap, or a region went back. `missing_rows.py` decides about the items below the floor."""
+    PASS_ON = auto()
+    """Another link was refilled. Items below the floor are left alone."""
 
 
-WHOLE: Final = HashRange(0, _HASH_COUNT - 1)
+class _Side(NamedTuple):
+    """One of the two regions, and the name by which requests address its table."""
 
-
-@dataclass(frozen=True, slots=True)
-class RangeSum:
-    """The checksum of a range: the sum of its items' hashes, and the number of items."""
-
-    sum: bytes
-    items: int
+    name: regions_pb2.TableName
+    is_here: bool
 
 
 @dataclass(slots=True)
-class _Repair:
-    """Separates real divergence from writes in flight, during one comparison.
+class _Run:
+    """One comparison. `diverged` counts the writes up to the stamp `delivered` that a region lacked."""
 
-    Replication has delivered all writes up to the stamp `delivered`. `diverged` counts those that a region lacked
-    anyway.
-    """
-
-    delivered: int = _ALL_STAMPS
+    here: _Side
+    there: _Side
+    mode: regions_pb2.MendRequest.Mode
+    result: regions_pb2.Comparison
+    delivered: int = 0
     diverged: int = 0
-
-    async def mend(self, rows: _Rows, write: Callable[[_Rows], Awaitable[int]]) -> int:
-        """Write the rows with `write`, which returns how many won, and return the total.
-
-        Delivered and recent rows are written separately, since only the winners among the former count as `diverged`.
-        """
-        delivered_rows = [row for row in rows if row.stamp <= self.delivered]
-        recent_rows = [row for row in rows if row.stamp > self.delivered]
-        won = await write(delivered_rows) if delivered_rows else 0
-        self.diverged += won
-        return won + (await write(recent_rows) if recent_rows else 0)
 
 
 class Comparer:
-    """Compares this region's tables with other regions' copies, and serves the comparisons that those run."""
+    """Compares this region's tables with other regions' copies."""
 
     def __init__(
         self,
-        region: str,
-        topology: Callable[[], Topology],
-        requests: ApplyCaller,
+        reader: RangeReader,
+        applier: RegionApplier,
         peers: PeerRegions,
         sleep: Callable[[float], Awaitable[None]],
         delivered: Callable[[Table], Awaitable[int]],
     ) -> None:
         """`delivered(table)` returns a stamp up to which every region has every write: see `Horizon.delivered`."""
         self._delivered_stamp = delivered
-        self._region = region
-        self._topology = topology
-        self._requests = requests
+        self._local: dict[str, Callable[[Any], Awaitable[Any]]] = {
+            "Digest": reader.digest,
+            "Rows": reader.rows,
+            "Mend": applier.mend,
+        }
         self._peers = peers
         self._sleep = sleep
 
-    # --- requests from other regions ---
-
-    async def serve_digest(self, request: regions_pb2.DigestRequest) -> regions_pb2.DigestReply:
-        """Serve `Regions/Digest`: return the checksum of each requested range."""
-        reply = regions_pb2.DigestReply()
-        try:
-            table = named_table(self._topology(), self._region, request.table)
-            for each in request.ranges:
-                found = await self._sum_here(table, each)
-                reply.sums.append(found.sum)
-                reply.items.append(found.items)
-        except (NotInRegionError, ApiError) as error:
-            return regions_pb2.DigestReply(error=str(error))
-        return reply
-
-    async def serve_rows(self, request: regions_pb2.RowsRequest) -> regions_pb2.RowsReply:
-        """Serve `Regions/Rows`: return a page of a range's items or tombstones."""
-        try:
-            table = named_table(self._topology(), self._region, request.table)
-            return await self._rows_here(table, request.range, request.after, tombstones=request.tombstones)
-        except (NotInRegionError, ApiError) as error:
-            return regions_pb2.RowsReply(error=str(error))
-
-    # --- comparing ---
-
-    async def compare(self, table: Table, region: str) -> regions_pb2.Comparison:
+    async def compare(self, table: Table, region: str, purpose: Purpose = Purpose.SCRUB) -> regions_pb2.Comparison:
         """Compare with one region and repair the differences in both. Failures are reported in the result's `error`."""
         result = regions_pb2.Comparison(region=region)
-        theirs, own = replica_of(table, region), replica_of(table, self._region)
-        if theirs is None or own is None:
+        entry = replica_of(table, region)
+        if entry is None:
             result.error = f"Region {region} has no replica of the table"
             return result
-        # `since` and `life` say when the other region and this one joined the table, so that a region that left and
-        # rejoined is not taken for its earlier replica.
-        name = regions_pb2.TableName(
-            region=self._region, to_region=region, table=table.name, since=theirs.since, life=own.since
-        )
-        repair = _Repair()
+        if purpose is Purpose.SCRUB and (is_paused(entry.link) or entry.link.state == "REFILLING"):
+            result.error = explanation(table, entry)
+            return result
+        name = name_for(table, entry)
+        mode = _Mend.JUDGE if purpose is Purpose.REFILL else _Mend.SKIP
+        run = _Run(_Side(reversed_name(name), is_here=True), _Side(name, is_here=False), mode, result)
         try:
-            await self._compare(table, name, result, repair)
-        except (PeerError, NotInRegionError, ApiError) as error:
+            if purpose is Purpose.SCRUB:
+                await self._scrub(table, run)
+            else:
+                # Tombstones are compared too, since a third region's late write must meet them on both sides.
+                for tombstones in (True, False):
+                    async for small in self._small_differences(run, tombstones=tombstones):
+                        await self._mend_ranges(run, small, (tombstones,))
+        except PeerError as error:
             result.error = str(error)
-        if repair.diverged:
+        if run.diverged:
             _log.error(
                 "table %s differed from region %s's in %d ranges: %d items mended here, %d there",
                 table.name,
@@ -175,141 +138,146 @@ class Comparer:
                 result.mended_here,
                 result.mended_there,
             )
-        elif result.differing:
+        elif result.differing and purpose is Purpose.SCRUB:
             _log.debug("table %s differed from region %s's only by writes in flight", table.name, region)
         return result
 
-    async def _compare(
-        self, table: Table, name: regions_pb2.TableName, result: regions_pb2.Comparison, repair: _Repair
-    ) -> None:
-        """Narrow the differences down to small ranges, check those again after a pause, and mend what still differs."""
-        to_split = await self._differing_ranges(table, name, WHOLE.cut(FIRST_RANGES), result, count=True)
-        small: list[HashRange] = []
-        while to_split:
-            range_, items = to_split.pop(0)
-            parts = range_.cut(CUT) if items > SMALL_ITEMS else []
-            if len(parts) > 1:
-                to_split += await self._differing_ranges(table, name, parts, result)
-            else:
-                small.append(range_)
+    async def _scrub(self, table: Table, run: _Run) -> None:
+        """Find the small ranges that differ, check them again after a pause, and mend what still differs."""
+        small = [each async for ranges in self._small_differences(run, tombstones=False) for each in ranges]
         if not small:
             return
         await self._sleep(RECHECK_DELAY_S)
-        if differing := await self._differing_ranges(table, name, small, result):
-            with contextlib.suppress(ApiError, PeerError):  # on failure, every repair counts as divergence
-                repair.delivered = await self._delivered_stamp(table)
-        for range_, _ in differing:
-            result.differing += 1
-            await self._mend(table, name, range_, result, repair)
+        if differing := await self._differing_ranges(run, small, tombstones=False):
+            with contextlib.suppress(ApiError):
+                run.delivered = await self._delivered_stamp(table)
+            if run.delivered:
+                run.mode = _Mend.COPY
+            # Tombstones go first, so an item that one of them supersedes is gone before the items are sent.
+            await self._mend_ranges(run, [range_ for range_, _ in differing], (True, False))
+
+    async def _small_differences(self, run: _Run, *, tombstones: bool) -> AsyncIterator[list[HashRange]]:
+        """Narrow the differences down, and yield the small ranges that each step finds."""
+        pending, is_whole_table = [WHOLE.cut(FIRST_RANGES)], not tombstones
+        while pending:
+            small = []
+            found = await self._differing_ranges(run, pending.pop(), tombstones=tombstones, count=is_whole_table)
+            is_whole_table = False
+            for range_, items in found:
+                parts = range_.cut(min(CUT, 2 * items // SMALL_ITEMS)) if items > SMALL_ITEMS else []
+                if len(parts) > 1:
+                    pending.append(parts)
+                else:
+                    small.append(range_)
+            yield small
 
     async def _differing_ranges(
-        self,
-        table: Table,
-        name: regions_pb2.TableName,
-        ranges: list[HashRange],
-        result: regions_pb2.Comparison,
-        *,
-        count: bool = False,
+        self, run: _Run, ranges: list[HashRange], *, tombstones: bool, count: bool = False
     ) -> list[tuple[HashRange, int]]:
-        """Return the ranges whose checksums differ, each with the larger of the two regions' item counts.
+        """Return the ranges whose checksums differ, each with the larger of the two regions' row counts.
 
-        With `count`, the ranges cover the whole table, and their items are added to the totals in `result`.
+        With `count`, the ranges cover the whole table, and their items are added to the result's totals.
         """
-        wire = [range_.to_wire() for range_ in ranges]
-        request = regions_pb2.DigestRequest(table=name, ranges=wire)
+        request = regions_pb2.DigestRequest(ranges=[range_.to_wire() for range_ in ranges], tombstones=tombstones)
         now = asyncio.get_running_loop().time
-        began, own = now(), [await self._sum_here(table, each) for each in wire]
+        began, here = now(), await self._call(run.here, "Digest", request, regions_pb2.DigestReply)
         timeout_s = CALL_TIMEOUT_S + PEER_SLOWDOWN_MAX * (now() - began)
-        reply = await self._peers.call(name.to_region, "Digest", request, regions_pb2.DigestReply, timeout_s)
-        if reply.error or len(reply.sums) != len(ranges):
-            raise PeerError(reply.error or f"Region {name.to_region} left ranges out")
-        differing = []
-        for range_, here, sum_, items in zip(ranges, own, reply.sums, reply.items, strict=True):
-            result.ranges += 1
-            if count:
-                result.items_here += here.items
-                result.items_there += items
-            if here != RangeSum(sum_, items):
-                differing.append((range_, max(items, here.items)))
-        return differing
-
-    async def _sum_here(self, table: Table, range_: regions_pb2.Range) -> RangeSum:
-        """Compute the local checksum of a range, over all partitions that overlap it."""
-
-        async def sum_of(partition: Partition) -> tuple[int, int]:
-            total, items, after = 0, 0, b""
-            while True:
-                digest = storage_pb2.Digest(low=range_.low, high=range_.high, after=after)
-                reply = (await self._requests.call(Call.to(partition, table, digest))).digest
-                total, items, after = total + int.from_bytes(reply.sum, "big"), items + reply.items, reply.after
-                if not after:  # that was the last page
-                    return total, items
-
-        sums = await fan_out(self._requests, table.id, sum_of, KeyRange.of_hashes(range_.low, range_.high))
-        total = sum(total for total, _ in sums) % _MODULUS
-        return RangeSum(total.to_bytes(16, "big"), sum(items for _, items in sums))
+        if run.mode == _Mend.JUDGE:  # the other region may have any number of rows more
+            request.items_max.extend(items + CUT * SMALL_ITEMS for items in here.items)
+        there = await self._call(run.there, "Digest", request, regions_pb2.DigestReply, timeout_s)
+        if len(there.sums) != len(ranges):
+            raise PeerError(f"Region {run.result.region} left ranges out")
+        run.result.ranges += len(ranges)
+        if count:
+            run.result.items_here, run.result.items_there = sum(here.items), sum(there.items)
+        return [
+            (range_, max(here.items[index], there.items[index]))
+            for index, range_ in enumerate(ranges)
+            if (here.sums[index], here.items[index]) != (there.sums[index], there.items[index])
+        ]
 
     # --- repair ---
 
+    async def _mend_ranges(self, run: _Run, ranges: list[HashRange], kinds: tuple[bool, ...]) -> None:
+        """Exchange the rows of each range in both directions. `kinds` has True for tombstones and False for items."""
+        run.result.differing += len(ranges)
+        remaining = iter(ranges)
+
+        async def work() -> None:
+            for range_ in remaining:
+                for tombstones in kinds:
+                    await self._copy(run, run.there, run.here, range_, tombstones=tombstones)
+                    await self._copy(run, run.here, run.there, range_, tombstones=tombstones)
+
+        workers = [start(work) for _ in ranges[:RANGES_AT_ONCE]]
+        try:
+            for worker in workers:
+                unwrap(await worker)
+        finally:
+            await stop(*workers)
+
+    async def _copy(self, run: _Run, source: _Side, target: _Side, range_: HashRange, *, tombstones: bool) -> None:
+        """Offer one region's rows to the other, and remove those that count as deleted there.
+
+        Each page carries `read_ms`, the time at which it was read. Storage nodes refuse old pages, because a tombstone
+        that superseded one of their rows may have been collected since.
+        """
+        request = regions_pb2.RowsRequest(range=range_.to_wire(), tombstones=tombstones)
+        while True:
+            page = await self._call(source, "Rows", request, regions_pb2.RowsReply)
+            delivered = [row for row in page.rows if row.stamp <= run.delivered]
+            recent = [row for row in page.rows if row.stamp > run.delivered]
+            won, _ = await self._mend(run, target, delivered, page.read_ms, run.mode)
+            run.diverged += won
+            _, deleted = await self._mend(run, target, recent, page.read_ms, run.mode)
+            await self._mend(run, source, deleted, page.read_ms, _Mend.REMOVE)
+            # A third region may have the same stale items, so both sides keep tombstones.
+            await self._mend(run, target, tombstones_for(deleted), page.read_ms, _Mend.COPY)
+            if not page.after:
+                return
+            request.after = page.after
+
     async def _mend(
-        self,
-        table: Table,
-        name: regions_pb2.TableName,
-        range_: HashRange,
-        result: regions_pb2.Comparison,
-        repair: _Repair,
-    ) -> None:
-        """Exchange the range's rows in both directions.
+        self, run: _Run, side: _Side, rows: _Rows, read_ms: int, mode: regions_pb2.MendRequest.Mode
+    ) -> tuple[int, _Rows]:
+        """Write rows in one region. Return how many won, and those that count as deleted there. Raises PeerError."""
+        won, deleted, delays = 0, [], iter(RETRY_DELAYS_S)
+        while rows:
+            reply = await self._call(side, "Mend", _Mend(rows=rows, read_ms=read_ms, mode=mode), regions_pb2.MendReply)
+            won += reply.won
+            run.result.undecided += reply.undecided
+            deleted += _with_keys(rows, reply.deleted)
+            if rows := _with_keys(rows, reply.locked):
+                await self._wait(delays, f"A transaction in {side.name.to_region} keeps an item locked")
+        if side.is_here:
+            run.result.mended_here += won
+        else:
+            run.result.mended_there += won
+        return won, deleted
 
-        Tombstones go first, so an item that one of them supersedes is gone before the items are sent. Each page carries
-        `read_ms`, the time at which it was read. Storage nodes refuse old pages, because a tombstone that superseded
-        one of their rows may have been collected since.
-        """
-        wire = range_.to_wire()
-        for tombstones in (True, False):
-            after, more = b"", True
-            while more:
-                request = regions_pb2.RowsRequest(table=name, range=wire, after=after, tombstones=tombstones)
-                theirs = await self._peers.call(name.to_region, "Rows", request, regions_pb2.RowsReply)
-                if theirs.error:
-                    raise PeerError(theirs.error)
-                result.mended_here += await repair.mend(theirs.rows, partial(self._mend_here, table, theirs.read_ms))
-                after, more = theirs.after, bool(theirs.after)
-            after, more = b"", True
-            while more:
-                mine = await self._rows_here(table, wire, after, tombstones=tombstones)
-                result.mended_there += await repair.mend(mine.rows, partial(self._mend_there, name, mine.read_ms))
-                after, more = mine.after, bool(mine.after)
+    async def _call(
+        self, side: _Side, method: str, request: Any, reply_type: type[_Reply], timeout_s: float = CALL_TIMEOUT_S
+    ) -> _Reply:
+        """Send a request to either region, and repeat it for a while if it is refused. Raises PeerError."""
+        request.table.CopyFrom(side.name)
+        delays = iter(RETRY_DELAYS_S)
+        while True:
+            reply: _Reply
+            if side.is_here:
+                reply = await self._local[method](request)
+            else:
+                reply = await self._peers.call(side.name.to_region, method, request, reply_type, timeout_s)
+            if not reply.error:
+                return reply
+            await self._wait(delays, reply.error)
 
-    async def _mend_here(self, table: Table, read_ms: int, rows: _Rows) -> int:
-        return (await mend(self._requests, self._topology(), table, rows, read_ms)).won
+    async def _wait(self, delays: Iterator[float], reason: str) -> None:
+        """Sleep for the next delay. Raises PeerError if none is left."""
+        if (delay := next(delays, None)) is None:
+            raise PeerError(reason)
+        await self._sleep(delay)
 
-    async def _mend_there(self, name: regions_pb2.TableName, read_ms: int, rows: _Rows) -> int:
-        request = regions_pb2.MendRequest(table=name, rows=rows, read_ms=read_ms)
-        reply = await self._peers.call(name.to_region, "Mend", request, regions_pb2.MendReply)
-        if reply.error:
-            raise PeerError(reply.error)
-        return reply.won
 
-    async def _rows_here(
-        self, table: Table, range_: regions_pb2.Range, after: bytes, *, tombstones: bool
-    ) -> regions_pb2.RowsReply:
-        """Read the next page of a range after the row key `after`, from the first partition that has any rows.
-
-        An empty `after` asks for the first page, and in the reply marks the last. A row key begins with its hash, so it
-        can be compared with the bounds of ranges and partitions.
-        """
-        end = KeyRange.of_hashes(range_.low, range_.high).high
-        read = storage_pb2.ReadRange(low=range_.low, high=range_.high, after=after, tombstones=tombstones)
-        for partition in self._requests.topology.partitions_of(table.id):
-            if partition.high <= max(range_.low, after) or end <= partition.low:
-                continue
-            try:
-                reply = (await self._requests.call(Call.to(partition, table, read))).range
-            except PartitionSplitError:  # start over: the executor's topology includes the splits that it has met
-                return await self._rows_here(table, range_, after, tombstones=tombstones)
-            if reply.rows:
-                # If the range goes on in the next partition, the caller must ask again even when this one has no more.
-                last = reply.rows[-1].key if partition.high < end else reply.after
-                return regions_pb2.RowsReply(rows=reply.rows, after=last, read_ms=reply.read_ms)
-        return regions_pb2.RowsReply()
+def _with_keys(rows: _Rows, keys: Sequence[bytes]) -> list[storage_pb2.RegionalRow]:
+    wanted = set(keys)
+    return [row for row in rows if row.key in wanted]

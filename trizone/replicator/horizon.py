@@ -11,6 +11,9 @@ An idle partition would hold the horizon back. So requests carry a wall time, `s
 must stamp all later writes. A partition whose wrong clock is set back breaks that promise. So a horizon covers only the
 tombstones that existed before it was computed, and only as far as the newest horizon confirms it.
 
+A link that is not intact, or whose region does not answer, keeps the horizon at 0. If the tombstones then outgrow their
+bound (`tombstone_bound.py`), only this region's own links count, without those that it has given up.
+
 The horizon does not cover *orphans*, the tombstones from removed regions, whose writes may have reached only some
 regions. Those are deleted once the table has compared equal with all other regions, or no other region is left.
 """
@@ -20,18 +23,22 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections import deque
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
+from contextlib import suppress
 from typing import Final, NamedTuple, Protocol
 
 from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.requests.call import Call
 from trizone.cluster.runtime.clock import Clock, may_delete_by_age
 from trizone.cluster.wire import regions_pb2, storage_pb2
+from trizone.dynamo.codec import make_stamp
 from trizone.dynamo.errors import ApiError
-from trizone.dynamo.regions import is_global, receiving_regions, replica_of
-from trizone.dynamo.table import Table
-from trizone.replicator.apply import NotInRegionError, named_table
+from trizone.dynamo.link_states import is_paused
+from trizone.dynamo.regions import is_global, receiving_regions
+from trizone.dynamo.table import RegionReplica, Table
+from trizone.replicator.naming import NotInRegionError, checked_number, name_for, named_link
 from trizone.replicator.peers import PeerError, PeerRegions
+from trizone.replicator.tombstone_bound import TombstoneBound
 
 ROUND_INTERVAL_MAX_S: Final = 30.0
 ROUNDS_PER_RETENTION: Final = 10
@@ -39,6 +46,9 @@ SETTLE_DELAY_S: Final = 1.0
 """Enough for a partition to apply an entry and to record what a region has confirmed."""
 SLICES_MAX: Final = 1_000
 """Maximum delete requests per partition and round. The next round continues from there."""
+
+_Stamps = dict[tuple[str, str], int | None]
+"""Settled stamps by sending and receiving region; None if the sender has reported none."""
 
 _log = logging.getLogger(__name__)
 
@@ -97,7 +107,9 @@ class Horizon:
         clock: Clock,
         retention_s: float,
         has_compared_equal: Callable[[Table], bool],
+        bound: TombstoneBound,
     ) -> None:
+        self._bound = bound
         self._region = region
         self._catalog = catalog
         self._requests = requests
@@ -116,7 +128,7 @@ class Horizon:
     async def serve(self, request: regions_pb2.HorizonRequest) -> regions_pb2.HorizonReply:
         """Serve `Regions/Horizon`: report this region's settled stamp for each other region."""
         try:
-            table = named_table(self._catalog.topology, self._region, request.table)
+            table, _ = named_link(self._catalog.topology, self._region, request.table)
             settled = (await self._settled_here(table, request.settle_ms)).stamps
         except (NotInRegionError, ApiError) as error:
             return regions_pb2.HorizonReply(error=str(error))
@@ -128,10 +140,14 @@ class Horizon:
         """Collect the tombstones of every eventually consistent global table. A failed one waits for the next round."""
         if not may_delete_by_age(self._clock):
             return
-        for table in filter(is_global, self._catalog.global_tables()):  # false for strongly consistent ones
+        tables = list(filter(is_global, self._catalog.global_tables()))  # false for strongly consistent ones
+        for table_id in self._horizons.keys() - {table.id for table in tables}:
+            del self._horizons[table_id]
+            self._bound.forget(table_id)
+        for table in tables:
             try:
                 await self._collect(table)
-            except (ApiError, PeerError) as error:
+            except ApiError as error:
                 _log.debug("tombstones of table %s stay: %s", table.name, error)
 
     async def _collect(self, table: Table) -> None:
@@ -142,8 +158,9 @@ class Horizon:
         settle_ms = int((self._clock.wall() - self._retention_s / 2) * 1000)
         before = await self._settled_here(table, 0)  # 0 only asks, and advances no partition's clock
         if not before.has_tombstones:
+            self._bound.forget(table.id)
             return
-        horizon = await self._settled_everywhere(table, settle_ms)
+        horizon = await self._bounded_horizon(table, settle_ms)
         horizons = self._horizons.setdefault(table.id, deque())
         horizons.append(_Recorded(now, horizon, before.positions))
         # Take the highest horizon that has waited out the retention. If there is none, the stamp 0 deletes nothing.
@@ -155,63 +172,64 @@ class Horizon:
             await self._drop_tombstones(table, stamp, due.positions, orphans=orphans)
 
     async def delivered(self, table: Table) -> int:
-        """Return a recent stamp up to which every region has every write. Raises ApiError or PeerError.
+        """Return a recent stamp up to which every region has every write, or 0 if there is none. Raises ApiError.
 
         A comparison of regions calls it to distinguish real differences from writes that are still in flight.
         """
         settle_ms = int(self._clock.wall() * 1000)
         await self._settled_everywhere(table, settle_ms)  # this advances the clocks of idle partitions
         await asyncio.sleep(SETTLE_DELAY_S)
-        return await self._settled_everywhere(table, settle_ms)
+        return _lowest(await self._settled_everywhere(table, settle_ms), settle_ms)
 
-    async def _settled_everywhere(self, table: Table, settle_ms: int) -> int:
-        """Return the horizon: the minimum of all regions' settled stamps."""
-        stamps = list((await self._settled_here(table, settle_ms)).stamps.values())
+    async def _bounded_horizon(self, table: Table, settle_ms: int) -> int:
+        """Return the horizon of all links, or of fewer if the tombstones have outgrown their bound."""
+        stamps = await self._settled_everywhere(table, settle_ms)
+        horizon = _lowest(stamps, settle_ms)
+        silent = [sender for (sender, _), stamp in stamps.items() if stamp is None]
+        others = receiving_regions(table)
+        given_up = {each.region for each in others if each.link.lacks_tombstones and is_paused(each.link)}
+        if not await self._bound.is_exceeded(table, horizon, silent) and not given_up:
+            return horizon
+        own = {link: stamp for link, stamp in stamps.items() if self._region in link and given_up.isdisjoint(link)}
+        return _lowest(own, settle_ms)
+
+    async def _settled_everywhere(self, table: Table, settle_ms: int) -> _Stamps:
+        """Ask this region and all others for their settled stamps."""
+        here = (await self._settled_here(table, settle_ms)).stamps
+        stamps: _Stamps = {(self._region, receiver): stamp for receiver, stamp in here.items()}
         for replica in receiving_regions(table):
-            stamps += await self._settled_there(table, replica.region, settle_ms)
-        # Without other regions, no write can arrive. A stamp is a time in milliseconds above a counter of 16 bits.
-        return min(stamps, default=0) if receiving_regions(table) else settle_ms << 16
+            stamps |= await self._settled_there(table, replica, settle_ms)
+        return stamps
 
     async def _settled_here(self, table: Table, settle_ms: int) -> _Settled:
         """Ask this region's partitions how far they have settled."""
         settled: dict[str, int] = {}
         positions: dict[int, int] = {}
         has_tombstones = False
-        # Partitions know a region by its `number`. If no other region is left, they must still be asked for their
-        # positions and tombstones, so the placeholder ("", 0) makes the loop run once.
-        regions = [(replica.region, replica.number) for replica in receiving_regions(table)] or [("", 0)]
-        for region, number in regions:
-            for partition in self._catalog.topology.partitions_of(table.id):
-                read = storage_pb2.ReadRegion(number=number, settle_ms=settle_ms)
-                reply = await self._requests.call(Call.to(partition, table, read))
-                state = reply.region
+        topology = self._catalog.topology
+        # If no other region is left, the partitions must still be asked for their positions and tombstones.
+        replicas: Sequence[RegionReplica | None] = receiving_regions(table) or (None,)
+        for replica in replicas:
+            for partition in topology.partitions_of(table.id):
+                read = storage_pb2.ReadRegion(number=replica.number if replica else 0, settle_ms=settle_ms)
+                state = (await self._requests.call(Call.to(partition, table, read))).region
                 positions[partition.id] = state.applied
                 has_tombstones = has_tombstones or state.tombstones
-                if region:
-                    settled[region] = min(settled.get(region, state.settled), state.settled)
+                if replica is not None:
+                    stamp = state.settled if _vouches(topology, replica, state) else 0
+                    settled[replica.region] = min(settled.get(replica.region, stamp), stamp)
         return _Settled(settled, positions, has_tombstones)
 
-    async def _settled_there(self, table: Table, region: str, settle_ms: int) -> list[int]:
-        """Fetch another region's settled stamps. If it reports none, return [0], which keeps all tombstones."""
-        theirs, own = replica_of(table, region), replica_of(table, self._region)
-        assert theirs is not None
-        assert own is not None
-        # `since` and `life` say when the other region and this one joined the table, so that a region that left and
-        # rejoined is not taken for its earlier replica.
-        request = regions_pb2.HorizonRequest(
-            table=regions_pb2.TableName(
-                region=self._region,
-                to_region=region,
-                table=table.name,
-                since=theirs.since,
-                life=own.since,
-            ),
-            settle_ms=settle_ms,
-        )
-        reply = await self._peers.call(region, "Horizon", request, regions_pb2.HorizonReply)
-        if reply.error:
-            raise PeerError(reply.error)
-        return [each.stamp for each in reply.settled] or [0]
+    async def _settled_there(self, table: Table, replica: RegionReplica, settle_ms: int) -> _Stamps:
+        """Fetch another region's settled stamps."""
+        stamps: _Stamps = {(replica.region, self._region): None}
+        if replica.region in self._peers.errors:  # each table would wait for a timeout
+            return stamps
+        request = regions_pb2.HorizonRequest(table=name_for(table, replica), settle_ms=settle_ms)
+        with suppress(PeerError):
+            reply = await self._peers.call(replica.region, "Horizon", request, regions_pb2.HorizonReply)
+            stamps |= {(replica.region, each.region): each.stamp for each in reply.settled}
+        return stamps
 
     async def _drop_tombstones(self, table: Table, stamp: int, positions: dict[int, int], *, orphans: bool) -> None:
         """Delete the tombstones up to `stamp` and `positions`; with `orphans`, also those of removed regions."""
@@ -223,3 +241,14 @@ class Horizon:
                 reply = await self._requests.call(Call.to(partition, table, drop))
                 if not reply.write.more:
                     break
+
+
+def _vouches(topology: Topology, replica: RegionReplica, state: storage_pb2.RegionReply) -> bool:
+    """Return whether a partition's cursor shows all that the replica's region lacks."""
+    has_passed_roll_call = state.HasField("term") or not checked_number(topology, replica)
+    return has_passed_roll_call and replica.link.state == "INTACT" and not replica.link.owed_comparisons
+
+
+def _lowest(stamps: _Stamps, settle_ms: int) -> int:
+    """Return the horizon. Without other regions no write can arrive, so it is then the stamp of `settle_ms`."""
+    return min((stamp or 0 for stamp in stamps.values()), default=make_stamp(settle_ms, 0))

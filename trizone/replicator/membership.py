@@ -9,7 +9,8 @@ other regions through their states:
   refused, the entry becomes CREATION_FAILED.
 - FILLING: the table exists there, and links (`link.py`) backfill it with this region's items.
 - ACTIVE: the backfill is complete.
-- CUT_OFF: the region fell too far behind or has lost its table, and is no longer a replica.
+- CUT_OFF: the region has lost its table, or was removed with UpdateGlobalTable, and is no longer a replica. A gap in a
+  link changes no entry's state: see `refills.py`.
 - DELETING, then REMOVED: the region was removed. It deletes its own table once it learns that.
 
 The replicator calls `round` every `exchange_interval`, and serves other regions with `exchange` and `join`. Each long
@@ -73,7 +74,6 @@ class RegionMembership:
 
     - `count_items(table)` returns the number of items in this region.
     - `is_filled(table, entry)` says whether the backfill of the entry's region is complete.
-    - `is_cut_off(table, entry)` says whether that region fell so far behind that changes are no longer kept for it.
     - `bootstrap` creates and cleans up the journals of tables with strong consistency.
     """
 
@@ -86,7 +86,6 @@ class RegionMembership:
         *,
         count_items: Callable[[Table], Awaitable[int]],
         is_filled: Callable[[Table, RegionReplica], bool],
-        is_cut_off: Callable[[Table, RegionReplica], bool],
         bootstrap: JournalBootstrap,
     ) -> None:
         self._bootstrap = bootstrap
@@ -97,13 +96,19 @@ class RegionMembership:
         self._time = RunningTime(clock, REMOVAL_TIMEOUT_S / 2)  # does not count this process's own stalls
         self._count_items = count_items
         self._is_filled = is_filled
-        self._is_cut_off = is_cut_off
+        self.remote_tables: dict[str, Mapping[str, Table]] = {}
+        """The tables of each region whose last exchange succeeded, by name."""
+        self._heard_from: set[str] = set()
         # The timers of `_has_waited`: when each started, by table name, region and the entry's `since`.
         self._waiting_since: dict[tuple[str, str, int], float] = {}
         self._logged_errors: dict[str, str] = {}  # by table name, so that a failing deletion is logged once
         self.tombstones = Tombstones(region, catalog, peers, clock)
         self._cache = ExchangeCache()
         self._advertised_cache: tuple[tuple[int, int], AdvertisedTables] | None = None  # with its catalog version
+
+    def level_of(self, region: str) -> int | None:
+        """Return the feature level that another region requires, or None if it has not answered this process yet."""
+        return self._catalog.region_levels[region] if region in self._heard_from else None
 
     # --- requests from other regions ---
 
@@ -207,11 +212,12 @@ class RegionMembership:
         await self._catalog.refresh()
         if not self._catalog.known:
             return
-        tables_by_region = {}
         for region in self._peers.regions:
             remote_tables = await self._exchange_with(region)
-            if remote_tables is not None:
-                tables_by_region[region] = remote_tables
+            if remote_tables is None:
+                self.remote_tables.pop(region, None)
+            else:
+                self.remote_tables[region] = remote_tables
                 await self.tombstones.send(region)
             for table in self._catalog.global_tables():
                 try:
@@ -220,7 +226,7 @@ class RegionMembership:
                     _log.info("table %s: %s", table.name, error.message)
                 except PeerError as error:
                     _log.debug("table %s: %s", table.name, error)
-        await self._bootstrap.round(tables_by_region, self.tombstones.is_pending)
+        await self._bootstrap.round(self.remote_tables, self.tombstones.is_pending)
         for table in self._catalog.global_tables():
             await self._delete_if_removed(table)
         await self.tombstones.drop_delivered()
@@ -237,6 +243,7 @@ class RegionMembership:
             _log.info("region %s: %s", region, reply.error)
         if reply.known:
             self._catalog.region_levels[region] = reply.required_level
+            self._heard_from.add(region)
         remote_tables = self._cache.receive_reply(region, advertised, reply)
         if remote_tables is None:
             return None
@@ -296,10 +303,8 @@ class RegionMembership:
                 await self._set_state(table, entry, "FILLING")
             case "CREATING" if entry.by == self._region and remote_tables is not None:
                 await self._request_join(table, entry)
-            case "FILLING" if has_joined and self._is_filled(table, entry):
+            case "FILLING" if has_joined and entry.link.state == "INTACT" and self._is_filled(table, entry):
                 await self._set_state(table, entry, "ACTIVE")
-            case "FILLING" | "ACTIVE" if self._is_cut_off(table, entry):
-                await self._supersede_entry(table, entry, "CUT_OFF")
             case "FILLING" | "ACTIVE" if remote_tables is not None:
                 await self._cut_off_if_lost(table, entry, is_missing=remote is None)
             case "DELETING":

@@ -14,6 +14,7 @@ tombstones of deleted items once no older write can arrive.
 from __future__ import annotations
 
 import asyncio
+from collections import defaultdict
 from collections.abc import Callable, Coroutine
 from functools import partial
 from typing import Any, Final, NamedTuple, TypeVar
@@ -34,21 +35,28 @@ from trizone.cluster.settings import ReplicatorSettings
 from trizone.cluster.timekeeping.keeper import TimeKeeper
 from trizone.cluster.timekeeping.reporting import process_name
 from trizone.cluster.wire import regions_pb2, storage_pb2
+from trizone.dynamo.link_states import explanation, troubled_links
 from trizone.dynamo.regions import PRESENT, receiving_regions
 from trizone.dynamo.table import RegionReplica, Table
 from trizone.replicator.apply import RegionApplier
+from trizone.replicator.attesting import Attester
 from trizone.replicator.callers import METHOD as VOUCH_METHOD
 from trizone.replicator.callers import Callers
 from trizone.replicator.catalog import RegionCatalog
 from trizone.replicator.compare import Comparer
 from trizone.replicator.horizon import Horizon
-from trizone.replicator.link import Link, LinkKey, wanted_links
+from trizone.replicator.link import LARGE_REQUESTS_MAX, Link, LinkKey, wanted_links
 from trizone.replicator.membership import RegionMembership
 from trizone.replicator.peers import PeerRegions
-from trizone.replicator.status import TableLink
+from trizone.replicator.ranges import RangeReader
+from trizone.replicator.refills import Refills
+from trizone.replicator.removed_items import RemovedItems
+from trizone.replicator.repairs import LinkRepairs
+from trizone.replicator.status import LinkState, TableLink
 from trizone.replicator.strong.bootstrap import JournalBootstrap
 from trizone.replicator.strong.context import JournalContext
 from trizone.replicator.strong.host import JournalHost
+from trizone.replicator.tombstone_bound import TombstoneBound
 
 SCRUB_CHECK_INTERVAL_S: Final = 5.0
 """Maximum interval between checks for a due comparison."""
@@ -96,10 +104,6 @@ class Replicator:
         self._tasks = Tasks()
         self._server: Server | None = None
         self._comparisons: dict[tuple[int, str], _LastComparison] = {}  # by table id and region
-        self._applier = RegionApplier(self.region, self.catalog, self.requests)
-        self._comparer = Comparer(
-            self.region, lambda: self.topology, self.requests, self.peers, asyncio.sleep, self._delivered
-        )
         context = JournalContext(settings, self.catalog, self.requests, clock, random)
         self.journals = JournalHost(context, transport, self.peers)
         self.membership = RegionMembership(
@@ -109,7 +113,6 @@ class Replicator:
             clock,
             count_items=self._count_items,
             is_filled=self._is_filled,
-            is_cut_off=self._is_cut_off,
             bootstrap=JournalBootstrap(context, self.peers),
         )
         self.horizon = Horizon(
@@ -120,7 +123,23 @@ class Replicator:
             clock,
             settings.tombstone_seconds,
             self._has_compared_equal,
+            TombstoneBound(
+                self.catalog, self.requests, clock, settings.tombstone_seconds, settings.tombstone_bytes_max
+            ),
         )
+        self.attester = Attester(self.region, self.requests, self.peers, random, self.membership.level_of)
+        self.large_requests: defaultdict[str, asyncio.Semaphore] = defaultdict(
+            partial(asyncio.Semaphore, LARGE_REQUESTS_MAX)
+        )
+        removed = RemovedItems(self.catalog, self.requests, clock, random)
+        self._applier = RegionApplier(self.region, self.catalog, self.requests, removed.save)
+        self._ranges = RangeReader(self.region, self.requests)
+        self._comparer = Comparer(self._ranges, self._applier, self.peers, asyncio.sleep, self.horizon.delivered)
+        remote = self.membership.remote_tables
+        self._refills = Refills(
+            self.catalog, self.attester, self._comparer, clock, self._tasks, remote, self._link_states
+        )
+        self.repairs = LinkRepairs(settings.cluster_id, self.catalog, self.peers, clock, remote, self.attester.heals)
 
     @property
     def topology(self) -> Topology:
@@ -144,6 +163,7 @@ class Replicator:
         self._server = await self._transport.serve(self.settings.listen, self._handlers())
         self._tasks.restarting("time_keeper", self.time_keeper.run)
         self._tasks.repeating("region_membership", self._membership_round, lambda: self.settings.exchange_interval)
+        self._tasks.repeating("region_refills", self._refill_round, lambda: self.settings.exchange_interval)
         self._tasks.repeating("region_journals", self.journals.wake, lambda: self.settings.exchange_interval)
         self._tasks.repeating("region_horizon", self.horizon.round, lambda: self.horizon.interval_s)
         self._tasks.repeating("region_scrub", self._scrub, self._scrub_check_interval)
@@ -163,6 +183,12 @@ class Replicator:
         await self.membership.round()
         self.update_links()
 
+    async def _refill_round(self) -> None:
+        before = self.catalog.topology
+        await self._refills.round()
+        if self.catalog.topology is not before:
+            self.update_links()
+
     def update_links(self) -> None:
         """Start and stop links to match the catalog."""
         wanted = wanted_links(self.catalog.global_tables(), self.topology, receiving_regions)
@@ -175,12 +201,15 @@ class Replicator:
     # --- callbacks for components ---
 
     def _links_of(self, table: Table, replica: RegionReplica) -> list[Link]:
-        """Return the table's links to a replica. `since`, its time of joining, excludes the region's earlier ones."""
-        return [
-            link
-            for key, (link, _) in self._links.items()
-            if (key.table, key.region, key.since) == (table.id, replica.region, replica.since)
-        ]
+        """Return the table's links to a replica. Its number excludes the region's earlier ones."""
+        return [link for key, (link, _) in self._links.items() if (key.table, key.number) == (table.id, replica.number)]
+
+    def _link_states(self) -> dict[tuple[int, int], list[LinkState]]:
+        """Return the states of all links, by table id and the region's number."""
+        found: dict[tuple[int, int], list[LinkState]] = {}
+        for key, (link, _) in self._links.items():
+            found.setdefault((key.table, key.number), []).append(link.state)
+        return found
 
     async def _count_items(self, table: Table) -> int:
         """Return the number of items that the table has in this region. Raises ApiError."""
@@ -197,10 +226,6 @@ class Replicator:
         """
         filled = {link.key.partition for link in self._links_of(table, replica) if link.state.filled}
         return all(partition.id in filled for partition in self.topology.partitions_of(table.id))
-
-    def _is_cut_off(self, table: Table, replica: RegionReplica) -> bool:
-        """Return whether the replica fell so far behind that a partition no longer keeps changes for it."""
-        return any(link.state.cut_off for link in self._links_of(table, replica))
 
     def _has_compared_equal(self, table: Table) -> bool:
         """Return whether every region was compared, and found equal, since the last change of membership."""
@@ -237,13 +262,6 @@ class Replicator:
         # A comparison repairs both sides, so only the region whose name sorts first runs it.
         return self.region < replica.region and self.clock.boottime() - compared_at >= self.settings.scrub_interval
 
-    async def _delivered(self, table: Table) -> int:
-        """Return a timestamp up to which every region has every write.
-
-        This wrapper is needed because `self.horizon` does not exist yet when the comparer is built.
-        """
-        return await self.horizon.delivered(table)
-
     async def _compare(self, table: Table, region: str) -> regions_pb2.Comparison:
         """Compare and repair the table with one region, and record the outcome."""
         changed_at = _membership_changed_at(table)
@@ -266,8 +284,12 @@ class Replicator:
                 ),
                 "Regions/Apply": partial(_serve, regions_pb2.ApplyRequest, self._applier.apply),
                 "Regions/Mend": partial(_serve, regions_pb2.MendRequest, self._applier.mend),
-                "Regions/Digest": partial(_serve, regions_pb2.DigestRequest, self._comparer.serve_digest),
-                "Regions/Rows": partial(_serve, regions_pb2.RowsRequest, self._comparer.serve_rows),
+                "Regions/Digest": partial(_serve, regions_pb2.DigestRequest, self._ranges.digest),
+                "Regions/Rows": partial(_serve, regions_pb2.RowsRequest, self._ranges.rows),
+                "Regions/RollCall": partial(_serve, regions_pb2.RollCallRequest, self.attester.serve_roll_call),
+                "Regions/Attest": partial(_serve, regions_pb2.AttestRequest, self.attester.serve_attest),
+                "Regions/Repair": partial(_serve, regions_pb2.RepairRequest, self.repairs.repair),
+                "Regions/Relink": partial(_serve, regions_pb2.RelinkRequest, self.repairs.relink),
                 "Regions/Horizon": partial(_serve, regions_pb2.HorizonRequest, self.horizon.serve),
                 "Regions/Status": partial(_serve, regions_pb2.StatusRequest, self._status),
                 # The same for this region's routers, which have the join token but not the regions' token.
@@ -322,12 +344,17 @@ class Replicator:
 
     def table_links(self) -> list[TableLink]:
         """Return the links by table and region, also for replicas without a link yet. Strong tables have none."""
-        found = []
+        found, states = [], self._link_states()
         for table in self.catalog.global_tables():
             for replica in table.replicas:
                 if replica.region != self.region and replica.state != "REMOVED" and table.journal is None:
-                    states = [link.state for link in self._links_of(table, replica)]
-                    found.append(TableLink(table.name, replica.region, replica.state, states))
+                    link = TableLink(
+                        table.name, replica.region, replica.state, states.get((table.id, replica.number), [])
+                    )
+                    if replica in troubled_links(table):
+                        link.link, link.explanation = replica.link, explanation(table, replica)
+                    link.refill_error = self._refills.error_of(table, replica)
+                    found.append(link)
         return found
 
 

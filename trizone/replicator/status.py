@@ -7,13 +7,14 @@ replicator of a region owns its journals, while the others are on *standby*.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Final, Protocol
 
 from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily
 from prometheus_client.registry import Collector
 
 from trizone.cluster.wire import regions_pb2
+from trizone.dynamo.table import LinkRecord
 
 LABELS: Final = ("table", "receiving_region")
 
@@ -29,6 +30,7 @@ class LinkState:
     waiting_since_ms: int = 0  # when the oldest of those was made
     parked: bool = False  # the changes are too far ahead of the region's clock
     cut_off: bool = False  # the region fell too far behind, so no changes are kept for it
+    went_back: bool = False  # the partition lacks a state that the region attests
     filled: bool = False  # the backfill of items that predate the replica is complete
     standby: bool = False  # another replicator runs the link
     last_error: str = ""
@@ -47,6 +49,9 @@ class TableLink:
     region: str
     state: str
     partitions: list[LinkState]
+    link: LinkRecord = field(default_factory=LinkRecord)
+    explanation: str = ""
+    refill_error: str = ""
 
     @property
     def pending(self) -> int:
@@ -54,8 +59,9 @@ class TableLink:
         return sum(each.waiting for each in self.partitions)
 
     def lag(self, now: float) -> float:
-        """Return the age in seconds of the oldest pending change, or 0 if there is none."""
-        since = min((each.waiting_since_ms for each in self.partitions if each.waiting_since_ms), default=0)
+        """Return the age in seconds of the oldest pending change or unfilled gap, or 0 if there is none."""
+        times = (self.link.since_ms, *(each.waiting_since_ms for each in self.partitions))
+        since = min(filter(None, times), default=0)
         return max(0.0, now - since / 1000) if since else 0.0
 
     def to_wire(self, now: float) -> regions_pb2.LinkStatus:
@@ -70,8 +76,10 @@ class TableLink:
             sent=sum(each.sent for each in self.partitions),
             conflicts=sum(each.conflicts for each in self.partitions),
             parked=any(each.parked for each in self.partitions),
-            last_error=latest.last_error,
-            last_error_ms=int(latest.last_error_at * 1000),
+            last_error=self.refill_error or latest.last_error,
+            last_error_ms=int((now if self.refill_error else latest.last_error_at) * 1000),
+            link=self.link.state,
+            explanation=self.explanation,
         )
 
 
@@ -113,9 +121,16 @@ class ReplicatorMetrics(Collector):
         conflicts = CounterMetricFamily(
             "trizone_region_conflicts", "Of those, changes that lost against a later write.", labels=LABELS
         )
+        troubled = GaugeMetricFamily(
+            "trizone_region_link_state",
+            "1 while a link is broken, refilling, held or dissolved.",
+            labels=(*LABELS, "state"),
+        )
         now = self._replicator.now()
         for link in self._replicator.table_links():
             labels = (link.table, link.region)
+            if link.link.state != "INTACT":
+                troubled.add_metric((*labels, link.link.state.lower()), 1)
             lag.add_metric(labels, link.lag(now))
             pending.add_metric(labels, link.pending)
             parked.add_metric(labels, any(each.parked for each in link.partitions))
@@ -126,7 +141,7 @@ class ReplicatorMetrics(Collector):
         )
         for region in self._replicator.unreachable():
             unreachable.add_metric((region,), 1)
-        yield from (lag, pending, parked, sent, conflicts, unreachable)
+        yield from (lag, pending, parked, sent, conflicts, unreachable, troubled)
 
 
 # Each metric is (the end of its name, its help text, the function that reads its value).

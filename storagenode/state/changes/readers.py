@@ -183,7 +183,7 @@ class ChangeReaders:
     def drained(self) -> bool:
         """Whether the partition is sealed and no reader needs it any more.
 
-        A region that was cut off counts until it leaves the table, because only this partition knows of the gap.
+        A region that was cut off counts until its refill begins, because only this partition knows of the gap.
         """
         return bool(self.span.end) and not self.cut_off and (not self or self.passed >= self.span.end)
 
@@ -202,8 +202,10 @@ class ChangeReaders:
         readers = table_readers(table, cut_off)
         listed = _with_cursors(readers)
         positions = {each.name: self.positions.get(each.name, position) for each in listed}
-        # An index created with its table needs no backfill.
-        fills = {id_: self.fills.get(id_, Fill(first, position)) for _, _, id_ in listed if id_ is not None}
+        # An index created with its table needs no backfill. Nor does a region that a comparison refills.
+        compared = {region_fill(replica.number) for replica in table.replicas if replica.link.generation}
+        fill_ids = [each.fill_id for each in listed if each.fill_id is not None]
+        fills = {id_: self.fills.get(id_, Fill(first or id_ in compared, position)) for id_ in fill_ids}
         for name in positions.keys() ^ self.positions.keys():  # the added and the removed readers
             batch.meta[_READER + name] = _POSITION.pack(positions[name]) if name in positions else None
         for fill in fills.keys() ^ self.fills.keys():

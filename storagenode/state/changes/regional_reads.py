@@ -28,6 +28,7 @@ from trizone.storagenode.state.changes.slices import ChangeSlice
 from trizone.storagenode.state.clock_history import load_history
 from trizone.storagenode.state.commands.indexes import encode_touch
 from trizone.storagenode.state.commands.regions import Tombstone
+from trizone.storagenode.state.region_roll_call import RegionRollCall
 from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.store import StoreRows
 
@@ -215,20 +216,20 @@ def old_tombstones(
 
 
 def digest_of(store: StoreRows, table: Table, request: storage_pb2.Digest) -> storage_pb2.DigestReply:
-    """The sum of the hashes of the next items of a range. Raises CorruptItem."""
-    total = items = 0
+    """The sum of the hashes of the next items, or tombstones, of a range. Raises CorruptItem."""
+    total = items = size = 0
     after = b""
-    start = next_key(request.after) if request.after else request.low
-    with closing(store.scan(start, _end(request.high))) as rows:
+    with closing(store.rows(*_bounds(request))) as rows:
         for key, stored in rows:
             if items >= DIGEST_ITEMS:
                 break
-            codec.verify(key, stored)
-            total += _hash_of(table, key, stored)
-            items, after = items + 1, key
+            after = key[1:]
+            codec.verify(after, stored)
+            total += _hash_of(table, after, stored)
+            items, size = items + 1, size + len(key) + len(stored)
         else:
             after = b""  # the range is finished, so there is no key to resume after
-    return storage_pb2.DigestReply(sum=(total % _MODULUS).to_bytes(16, "big"), items=items, after=after)
+    return storage_pb2.DigestReply(sum=(total % _MODULUS).to_bytes(16, "big"), items=items, after=after, size=size)
 
 
 def _hash_of(table: Table, key: bytes, stored: bytes) -> int:
@@ -241,22 +242,31 @@ def _hash_of(table: Table, key: bytes, stored: bytes) -> int:
     return int.from_bytes(digest.digest(), "big")
 
 
-def range_of(store: StoreRows, table: Table, request: storage_pb2.ReadRange, now_ms: int) -> storage_pb2.RangeReply:
-    """The next items, or tombstones, of a range. Raises CorruptItem."""
-    prefix = layout.TOMBSTONE if request.tombstones else layout.ITEM
-    start = next_key(request.after) if request.after else request.low
-    end = _end(request.high)
+def range_of(
+    store: StoreRows, table: Table, request: storage_pb2.ReadRange, now_ms: int, roll_call: RegionRollCall | None = None
+) -> storage_pb2.RangeReply:
+    """The next items, or tombstones, of a range, with the receipts that `roll_call` knows. Raises CorruptItem."""
     reply = storage_pb2.RangeReply(read_ms=now_ms)
     size = 0
-    high = prefix + end if end else layout.prefix_end(prefix)
-    with closing(store.rows(prefix + start, high)) as rows:
+    with closing(store.rows(*_bounds(request))) as rows:
         for key, stored in rows:
             if len(reply.rows) >= SLICE_ITEMS or size >= SLICE_BYTES:
                 reply.after = reply.rows[-1].key
                 break
-            reply.rows.append(_wire_row(table, key[1:], stored, 0))
+            row = _wire_row(table, key[1:], stored, 0)
+            if roll_call is not None and request.number and _is_own(stored):
+                row.receipt = roll_call.receipt(request.number, row.key, codec.header_of(stored).position)
+            reply.rows.append(row)
             size += len(stored)
     return reply
+
+
+def _bounds(request: storage_pb2.Digest | storage_pb2.ReadRange) -> tuple[bytes, bytes]:
+    """Return the first store key to read, and the first beyond the range."""
+    prefix = layout.TOMBSTONE if request.tombstones else layout.ITEM
+    start = next_key(request.after) if request.after else request.low
+    end = _end(request.high)
+    return prefix + start, prefix + end if end else layout.prefix_end(prefix)
 
 
 def _end(high: bytes) -> bytes:

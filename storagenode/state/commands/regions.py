@@ -7,7 +7,7 @@ Layout, little endian and with sizes in bytes, after one byte of format version 
 
 * REGIONAL: life (8) and id (8) of the source partition, its position (8), the clock's stamp (8), number of rows (4);
   for each row length of its key (2), length of the stored item (4), size of the item that was there (4), key and stored
-  item (dynamo.codec, a tombstone for a delete).
+  item (dynamo.codec, a tombstone for a delete). The rest, if any, is `Attested` as MessagePack.
 * TOMBSTONES: number of rows (4); for each the stamp (8), length (2) and bytes of its row key.
 * CLOCK: stamp (8).
 * CUT_OFF: number of the region (2).
@@ -19,6 +19,8 @@ import struct
 from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Final, NamedTuple
+
+import msgspec
 
 REGIONAL, TOMBSTONES, CLOCK, CUT_OFF = 40, 41, 42, 43
 
@@ -56,6 +58,25 @@ class Tombstone(NamedTuple):
     stamp: int
 
 
+class Attestation(NamedTuple):
+    """A state of a partition in another region. The fields are those of the message in `proto/storage.proto`."""
+
+    partition: int
+    low: bytes
+    high: bytes
+    term: int
+    position: int
+    delivered: int
+
+
+class Attested(NamedTuple):
+    """Attestations about the region with this number, and the stamp of deleted tombstones to take over from it."""
+
+    number: int
+    attestations: list[Attestation]
+    floor: int
+
+
 @dataclass(frozen=True, slots=True)
 class RegionalCommand:
     """The winning changes from a remote partition, up to its `position`. `clock` is this partition's own stamp."""
@@ -64,6 +85,7 @@ class RegionalCommand:
     position: int
     clock: int
     rows: tuple[RegionalRow, ...]
+    attested: Attested | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -87,11 +109,15 @@ class CutOffCommand:
     number: int
 
 
-def encode_regional(source: SourcePartition, position: int, clock: int, rows: Sequence[RegionalRow]) -> bytes:
+def encode_regional(
+    source: SourcePartition, position: int, clock: int, rows: Sequence[RegionalRow], attested: Attested | None = None
+) -> bytes:
     """The payload of a REGIONAL entry."""
     parts = [_REGIONAL.pack(_FORMAT_VERSION, REGIONAL, *source, position, clock, len(rows))]
     for row in rows:
         parts += (_ROW.pack(len(row.key), len(row.stored), row.old_size), row.key, row.stored)
+    if attested is not None:
+        parts.append(msgspec.msgpack.encode(attested))
     return b"".join(parts)
 
 
@@ -105,7 +131,8 @@ def decode_regional(payload: bytes) -> RegionalCommand:
         stored_at = key_at + key_length
         at = stored_at + stored_length
         rows.append(RegionalRow(payload[key_at:stored_at], payload[stored_at:at], old_size))
-    return RegionalCommand(SourcePartition(life, partition), position, clock, tuple(rows))
+    attested = msgspec.msgpack.decode(payload[at:], type=Attested) if at < len(payload) else None
+    return RegionalCommand(SourcePartition(life, partition), position, clock, tuple(rows), attested)
 
 
 def encode_tombstones(tombstones: Sequence[Tombstone]) -> bytes:

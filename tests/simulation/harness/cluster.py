@@ -31,6 +31,7 @@ from tests.support.simulated.machine import CutShort, SeededRandom, SimulatedClo
 from tests.support.simulated.objects import MemoryObjectStorage
 from tests.support.simulated.process import Process
 from tests.support.simulated.stores import MemoryStores
+from tests.support.waiting import until
 from trizone.api.http.messages import HttpRequest, HttpResponse
 from trizone.autoadmin.consensus.state import MemoryState
 from trizone.autoadmin.service import AutoAdmin
@@ -516,6 +517,8 @@ class SimulatedCluster:
     def members(self) -> list[Member]:
         """Every machine."""
         return [*self.auto_admins, *self.nodes, *self.routers]
+
+    until = staticmethod(until)  # for programs outside the repository that drive a simulated cluster
 
     def random(self, purpose: str) -> Random:
         """A source of chance of its own for each purpose, so that one more draw here changes nothing there."""

@@ -24,7 +24,13 @@ class LinkedRegions:
     """One cluster and one client for each region."""
 
     def __init__(
-        self, *names: str, auto_admins: int = 1, seed: int = 1, settings: Any = (), replicator: Any = ()
+        self,
+        *names: str,
+        auto_admins: int = 1,
+        seed: int = 1,
+        settings: Any = (),
+        replicator: Any = (),
+        skew: float = 10.0,
     ) -> None:
         self.network = RegionsNetwork(Random(seed), Trace())
         shape = Shape(partitions=1, auto_admins=auto_admins, settings={**Shape().settings, **dict(settings)})
@@ -39,6 +45,7 @@ class LinkedRegions:
                 silence=0.5,
                 replicators=1,
                 settings=dict(replicator),
+                skew=skew,
             )
             for name in names
         }

@@ -27,6 +27,7 @@ from trizone.api.tables.table_checks import INVALID
 from trizone.cluster.settings import DEFAULT_ACCOUNT_ID
 from trizone.dynamo.definition.field_rules import Scope, differ_in
 from trizone.dynamo.errors import ApiError, resource_in_use, validation
+from trizone.dynamo.link_states import explanation
 from trizone.dynamo.regions import PRESENT, made_global, next_since, receiving_regions, replica_of, with_entry
 from trizone.dynamo.scaling import with_inherited_targets
 from trizone.dynamo.table import Journal, RegionReplica, Table
@@ -49,6 +50,8 @@ ENDING: Final = ("ENDING", "FORCED")
 
 _SHOWN: Final = {"CREATING": "CREATING", "FILLING": "CREATING", "ACTIVE": "ACTIVE", "DELETING": "DELETING"}
 """The ReplicaStatus for each state in which an entry counts as an existing replica."""
+_SHOWN_LINKS: Final = {"BROKEN": "REGION_DISABLED", "HELD": "REGION_DISABLED", "REFILLING": "UPDATING"}
+"""The closest of DynamoDB's values for a replica whose link to this region is not intact."""
 
 
 def check_replica_updates(updates: Sequence[Mapping[str, Any]], region: str) -> None:
@@ -237,6 +240,7 @@ def describe_replicas(table: Table) -> dict[str, Any]:
     """Return the replica members of a table's description, which list only the other regions."""
     found = [
         {"RegionName": replica.region, "ReplicaStatus": status_in(table, replica)}
+        | link_members(table, replica)
         | _indexes(table)
         | _override(table, replica.region)
         | _kms_key(table, replica.region)
@@ -295,6 +299,15 @@ def _status_of_journal(journal: Journal) -> str:
 def status_of(replica: RegionReplica) -> str:
     """Return the ReplicaStatus of the entry alone, regardless of any journal."""
     return _SHOWN[replica.state]
+
+
+def link_members(table: Table, replica: RegionReplica) -> dict[str, Any]:
+    """Return the members that replace a replica's status while its link is not intact."""
+    link = replica.link
+    if replica.state not in PRESENT or link.state not in _SHOWN_LINKS:
+        return {}
+    members = {"ReplicaStatus": _SHOWN_LINKS[link.state], "ReplicaStatusDescription": explanation(table, replica)}
+    return members if link.state == "REFILLING" else {**members, "ReplicaInaccessibleDateTime": link.since_ms / 1000}
 
 
 def _kms_key(table: Table, region: str) -> dict[str, Any]:

@@ -63,12 +63,12 @@ def ends_transaction(call: Call) -> bool:
 
 def reads_changes(operation: NodeOperation) -> bool:
     """Whether the operation needs only a partition's changes, so that a sealed partition serves it."""
-    if isinstance(operation, storage_pb2.ReadStream | storage_pb2.ReadChanges):
+    if isinstance(operation, storage_pb2.ReadStream | storage_pb2.ReadChanges | storage_pb2.ReadRegion):
         return not operation.expect_active  # that flag asks for a refusal, from which the caller learns of a split
     if isinstance(operation, storage_pb2.Statistics):
         # It asks for the checkpoint of a reader of changes, or for changes to archive.
         return bool(operation.reader) or operation.archive.changes
-    return isinstance(operation, storage_pb2.ReadRegion)
+    return False
 
 
 class Call(msgspec.Struct):

@@ -136,7 +136,8 @@ BY_TYPE: Final[dict[type, Kind]] = {
     pb.Block: Kind("block", _outer_keys, needs_no_space=lambda block: not block.first_key, is_bulk=_always),
     pb.IndexWrite: Kind("index_write", _row_keys),
     # The journal's copy is on this region's disks already, and deletes that free space may follow it.
-    pb.RegionalWrite: Kind("regional_write", _row_keys, needs_no_space=lambda write: write.from_journal),
+    # A write without rows stores attestations, for which a cursor waits before it frees space.
+    pb.RegionalWrite: Kind("regional_write", _row_keys, needs_no_space=lambda op: op.from_journal or not op.rows),
     # Asks what these writes would do to a table with a journal, and changes no item.
     pb.Evaluate: Kind(
         "evaluate", _action_keys, needs_no_space=lambda op: all(each.HasField("delete") for each in op.actions)

@@ -2,6 +2,7 @@ from trizone.cluster.wire import members_pb2 as _members_pb2
 from trizone.cluster.wire import replication_pb2 as _replication_pb2
 from trizone.cluster.wire import storage_pb2 as _storage_pb2
 from google.protobuf.internal import containers as _containers
+from google.protobuf.internal import enum_type_wrapper as _enum_type_wrapper
 from google.protobuf import descriptor as _descriptor
 from google.protobuf import message as _message
 from collections.abc import Iterable as _Iterable, Mapping as _Mapping
@@ -86,54 +87,100 @@ class TombstonesReply(_message.Message):
     def __init__(self, applied: _Optional[_Iterable[int]] = ...) -> None: ...
 
 class TableName(_message.Message):
-    __slots__ = ("region", "to_region", "table", "since", "life")
+    __slots__ = ("region", "to_region", "table", "since", "life", "generation")
     REGION_FIELD_NUMBER: _ClassVar[int]
     TO_REGION_FIELD_NUMBER: _ClassVar[int]
     TABLE_FIELD_NUMBER: _ClassVar[int]
     SINCE_FIELD_NUMBER: _ClassVar[int]
     LIFE_FIELD_NUMBER: _ClassVar[int]
+    GENERATION_FIELD_NUMBER: _ClassVar[int]
     region: str
     to_region: str
     table: str
     since: int
     life: int
-    def __init__(self, region: _Optional[str] = ..., to_region: _Optional[str] = ..., table: _Optional[str] = ..., since: _Optional[int] = ..., life: _Optional[int] = ...) -> None: ...
+    generation: int
+    def __init__(self, region: _Optional[str] = ..., to_region: _Optional[str] = ..., table: _Optional[str] = ..., since: _Optional[int] = ..., life: _Optional[int] = ..., generation: _Optional[int] = ...) -> None: ...
 
 class ApplyRequest(_message.Message):
-    __slots__ = ("table", "source", "position", "rows", "read_ms")
+    __slots__ = ("table", "source", "position", "rows", "read_ms", "attestations")
     TABLE_FIELD_NUMBER: _ClassVar[int]
     SOURCE_FIELD_NUMBER: _ClassVar[int]
     POSITION_FIELD_NUMBER: _ClassVar[int]
     ROWS_FIELD_NUMBER: _ClassVar[int]
     READ_MS_FIELD_NUMBER: _ClassVar[int]
+    ATTESTATIONS_FIELD_NUMBER: _ClassVar[int]
     table: TableName
     source: int
     position: int
     rows: _containers.RepeatedCompositeFieldContainer[_storage_pb2.RegionalRow]
     read_ms: int
-    def __init__(self, table: _Optional[_Union[TableName, _Mapping]] = ..., source: _Optional[int] = ..., position: _Optional[int] = ..., rows: _Optional[_Iterable[_Union[_storage_pb2.RegionalRow, _Mapping]]] = ..., read_ms: _Optional[int] = ...) -> None: ...
+    attestations: _containers.RepeatedCompositeFieldContainer[_storage_pb2.Attestation]
+    def __init__(self, table: _Optional[_Union[TableName, _Mapping]] = ..., source: _Optional[int] = ..., position: _Optional[int] = ..., rows: _Optional[_Iterable[_Union[_storage_pb2.RegionalRow, _Mapping]]] = ..., read_ms: _Optional[int] = ..., attestations: _Optional[_Iterable[_Union[_storage_pb2.Attestation, _Mapping]]] = ...) -> None: ...
 
 class ApplyReply(_message.Message):
-    __slots__ = ("taken", "won", "lost", "error_type", "error")
+    __slots__ = ("taken", "won", "lost", "error_type", "error", "attestations")
     TAKEN_FIELD_NUMBER: _ClassVar[int]
     WON_FIELD_NUMBER: _ClassVar[int]
     LOST_FIELD_NUMBER: _ClassVar[int]
     ERROR_TYPE_FIELD_NUMBER: _ClassVar[int]
     ERROR_FIELD_NUMBER: _ClassVar[int]
+    ATTESTATIONS_FIELD_NUMBER: _ClassVar[int]
     taken: int
     won: int
     lost: int
     error_type: str
     error: str
-    def __init__(self, taken: _Optional[int] = ..., won: _Optional[int] = ..., lost: _Optional[int] = ..., error_type: _Optional[str] = ..., error: _Optional[str] = ...) -> None: ...
+    attestations: _containers.RepeatedCompositeFieldContainer[_storage_pb2.Attestation]
+    def __init__(self, taken: _Optional[int] = ..., won: _Optional[int] = ..., lost: _Optional[int] = ..., error_type: _Optional[str] = ..., error: _Optional[str] = ..., attestations: _Optional[_Iterable[_Union[_storage_pb2.Attestation, _Mapping]]] = ...) -> None: ...
+
+class RollCallRequest(_message.Message):
+    __slots__ = ("table", "low", "high")
+    TABLE_FIELD_NUMBER: _ClassVar[int]
+    LOW_FIELD_NUMBER: _ClassVar[int]
+    HIGH_FIELD_NUMBER: _ClassVar[int]
+    table: TableName
+    low: bytes
+    high: bytes
+    def __init__(self, table: _Optional[_Union[TableName, _Mapping]] = ..., low: _Optional[bytes] = ..., high: _Optional[bytes] = ...) -> None: ...
+
+class RollCallReply(_message.Message):
+    __slots__ = ("testimonies", "error")
+    TESTIMONIES_FIELD_NUMBER: _ClassVar[int]
+    ERROR_FIELD_NUMBER: _ClassVar[int]
+    testimonies: _containers.RepeatedCompositeFieldContainer[_storage_pb2.Testimony]
+    error: str
+    def __init__(self, testimonies: _Optional[_Iterable[_Union[_storage_pb2.Testimony, _Mapping]]] = ..., error: _Optional[str] = ...) -> None: ...
+
+class AttestRequest(_message.Message):
+    __slots__ = ("table", "attestations", "in_return")
+    TABLE_FIELD_NUMBER: _ClassVar[int]
+    ATTESTATIONS_FIELD_NUMBER: _ClassVar[int]
+    IN_RETURN_FIELD_NUMBER: _ClassVar[int]
+    table: TableName
+    attestations: _containers.RepeatedCompositeFieldContainer[_storage_pb2.Attestation]
+    in_return: bool
+    def __init__(self, table: _Optional[_Union[TableName, _Mapping]] = ..., attestations: _Optional[_Iterable[_Union[_storage_pb2.Attestation, _Mapping]]] = ..., in_return: bool = ...) -> None: ...
+
+class AttestReply(_message.Message):
+    __slots__ = ("attestations", "error")
+    ATTESTATIONS_FIELD_NUMBER: _ClassVar[int]
+    ERROR_FIELD_NUMBER: _ClassVar[int]
+    attestations: _containers.RepeatedCompositeFieldContainer[_storage_pb2.Attestation]
+    error: str
+    def __init__(self, attestations: _Optional[_Iterable[_Union[_storage_pb2.Attestation, _Mapping]]] = ..., error: _Optional[str] = ...) -> None: ...
 
 class DigestRequest(_message.Message):
-    __slots__ = ("table", "ranges")
+    __slots__ = ("table", "ranges", "tombstones", "items_max")
     TABLE_FIELD_NUMBER: _ClassVar[int]
     RANGES_FIELD_NUMBER: _ClassVar[int]
+    TOMBSTONES_FIELD_NUMBER: _ClassVar[int]
+    ITEMS_MAX_FIELD_NUMBER: _ClassVar[int]
     table: TableName
     ranges: _containers.RepeatedCompositeFieldContainer[Range]
-    def __init__(self, table: _Optional[_Union[TableName, _Mapping]] = ..., ranges: _Optional[_Iterable[_Union[Range, _Mapping]]] = ...) -> None: ...
+    tombstones: bool
+    items_max: _containers.RepeatedScalarFieldContainer[int]
+    def __init__(self, table: _Optional[_Union[TableName, _Mapping]] = ..., ranges: _Optional[_Iterable[_Union[Range, _Mapping]]] = ..., tombstones: bool = ..., items_max: _Optional[_Iterable[int]] = ...) -> None: ...
 
 class Range(_message.Message):
     __slots__ = ("low", "high")
@@ -178,24 +225,42 @@ class RowsReply(_message.Message):
     def __init__(self, rows: _Optional[_Iterable[_Union[_storage_pb2.RegionalRow, _Mapping]]] = ..., after: _Optional[bytes] = ..., read_ms: _Optional[int] = ..., error: _Optional[str] = ...) -> None: ...
 
 class MendRequest(_message.Message):
-    __slots__ = ("table", "rows", "read_ms")
+    __slots__ = ("table", "rows", "read_ms", "mode")
+    class Mode(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
+        __slots__ = ()
+        COPY: _ClassVar[MendRequest.Mode]
+        SKIP: _ClassVar[MendRequest.Mode]
+        JUDGE: _ClassVar[MendRequest.Mode]
+        REMOVE: _ClassVar[MendRequest.Mode]
+    COPY: MendRequest.Mode
+    SKIP: MendRequest.Mode
+    JUDGE: MendRequest.Mode
+    REMOVE: MendRequest.Mode
     TABLE_FIELD_NUMBER: _ClassVar[int]
     ROWS_FIELD_NUMBER: _ClassVar[int]
     READ_MS_FIELD_NUMBER: _ClassVar[int]
+    MODE_FIELD_NUMBER: _ClassVar[int]
     table: TableName
     rows: _containers.RepeatedCompositeFieldContainer[_storage_pb2.RegionalRow]
     read_ms: int
-    def __init__(self, table: _Optional[_Union[TableName, _Mapping]] = ..., rows: _Optional[_Iterable[_Union[_storage_pb2.RegionalRow, _Mapping]]] = ..., read_ms: _Optional[int] = ...) -> None: ...
+    mode: MendRequest.Mode
+    def __init__(self, table: _Optional[_Union[TableName, _Mapping]] = ..., rows: _Optional[_Iterable[_Union[_storage_pb2.RegionalRow, _Mapping]]] = ..., read_ms: _Optional[int] = ..., mode: _Optional[_Union[MendRequest.Mode, str]] = ...) -> None: ...
 
 class MendReply(_message.Message):
-    __slots__ = ("won", "lost", "error")
+    __slots__ = ("won", "lost", "error", "deleted", "undecided", "locked")
     WON_FIELD_NUMBER: _ClassVar[int]
     LOST_FIELD_NUMBER: _ClassVar[int]
     ERROR_FIELD_NUMBER: _ClassVar[int]
+    DELETED_FIELD_NUMBER: _ClassVar[int]
+    UNDECIDED_FIELD_NUMBER: _ClassVar[int]
+    LOCKED_FIELD_NUMBER: _ClassVar[int]
     won: int
     lost: int
     error: str
-    def __init__(self, won: _Optional[int] = ..., lost: _Optional[int] = ..., error: _Optional[str] = ...) -> None: ...
+    deleted: _containers.RepeatedScalarFieldContainer[bytes]
+    undecided: int
+    locked: _containers.RepeatedScalarFieldContainer[bytes]
+    def __init__(self, won: _Optional[int] = ..., lost: _Optional[int] = ..., error: _Optional[str] = ..., deleted: _Optional[_Iterable[bytes]] = ..., undecided: _Optional[int] = ..., locked: _Optional[_Iterable[bytes]] = ...) -> None: ...
 
 class HorizonRequest(_message.Message):
     __slots__ = ("table", "settle_ms")
@@ -274,7 +339,7 @@ class JournalStatus(_message.Message):
     def __init__(self, table: _Optional[str] = ..., state: _Optional[str] = ..., regions: _Optional[_Iterable[str]] = ..., witness: _Optional[str] = ..., leader: _Optional[str] = ..., epoch: _Optional[int] = ..., kept: _Optional[int] = ..., unapplied: _Optional[int] = ..., silent: _Optional[_Iterable[str]] = ..., trouble: _Optional[str] = ..., writes: _Optional[int] = ..., conflicts: _Optional[int] = ..., standby: bool = ..., reason: _Optional[str] = ...) -> None: ...
 
 class LinkStatus(_message.Message):
-    __slots__ = ("table", "region", "state", "pending", "lag_seconds", "sent", "conflicts", "parked", "last_error", "last_error_ms")
+    __slots__ = ("table", "region", "state", "pending", "lag_seconds", "sent", "conflicts", "parked", "last_error", "last_error_ms", "link", "explanation")
     TABLE_FIELD_NUMBER: _ClassVar[int]
     REGION_FIELD_NUMBER: _ClassVar[int]
     STATE_FIELD_NUMBER: _ClassVar[int]
@@ -285,6 +350,8 @@ class LinkStatus(_message.Message):
     PARKED_FIELD_NUMBER: _ClassVar[int]
     LAST_ERROR_FIELD_NUMBER: _ClassVar[int]
     LAST_ERROR_MS_FIELD_NUMBER: _ClassVar[int]
+    LINK_FIELD_NUMBER: _ClassVar[int]
+    EXPLANATION_FIELD_NUMBER: _ClassVar[int]
     table: str
     region: str
     state: str
@@ -295,7 +362,9 @@ class LinkStatus(_message.Message):
     parked: bool
     last_error: str
     last_error_ms: int
-    def __init__(self, table: _Optional[str] = ..., region: _Optional[str] = ..., state: _Optional[str] = ..., pending: _Optional[int] = ..., lag_seconds: _Optional[float] = ..., sent: _Optional[int] = ..., conflicts: _Optional[int] = ..., parked: bool = ..., last_error: _Optional[str] = ..., last_error_ms: _Optional[int] = ...) -> None: ...
+    link: str
+    explanation: str
+    def __init__(self, table: _Optional[str] = ..., region: _Optional[str] = ..., state: _Optional[str] = ..., pending: _Optional[int] = ..., lag_seconds: _Optional[float] = ..., sent: _Optional[int] = ..., conflicts: _Optional[int] = ..., parked: bool = ..., last_error: _Optional[str] = ..., last_error_ms: _Optional[int] = ..., link: _Optional[str] = ..., explanation: _Optional[str] = ...) -> None: ...
 
 class PeerStatus(_message.Message):
     __slots__ = ("region", "reachable", "last_error")
@@ -324,7 +393,7 @@ class CompareReply(_message.Message):
     def __init__(self, comparisons: _Optional[_Iterable[_Union[Comparison, _Mapping]]] = ..., error: _Optional[str] = ...) -> None: ...
 
 class Comparison(_message.Message):
-    __slots__ = ("region", "items_here", "items_there", "ranges", "differing", "mended_here", "mended_there", "error")
+    __slots__ = ("region", "items_here", "items_there", "ranges", "differing", "mended_here", "mended_there", "error", "undecided")
     REGION_FIELD_NUMBER: _ClassVar[int]
     ITEMS_HERE_FIELD_NUMBER: _ClassVar[int]
     ITEMS_THERE_FIELD_NUMBER: _ClassVar[int]
@@ -333,6 +402,7 @@ class Comparison(_message.Message):
     MENDED_HERE_FIELD_NUMBER: _ClassVar[int]
     MENDED_THERE_FIELD_NUMBER: _ClassVar[int]
     ERROR_FIELD_NUMBER: _ClassVar[int]
+    UNDECIDED_FIELD_NUMBER: _ClassVar[int]
     region: str
     items_here: int
     items_there: int
@@ -341,7 +411,36 @@ class Comparison(_message.Message):
     mended_here: int
     mended_there: int
     error: str
-    def __init__(self, region: _Optional[str] = ..., items_here: _Optional[int] = ..., items_there: _Optional[int] = ..., ranges: _Optional[int] = ..., differing: _Optional[int] = ..., mended_here: _Optional[int] = ..., mended_there: _Optional[int] = ..., error: _Optional[str] = ...) -> None: ...
+    undecided: int
+    def __init__(self, region: _Optional[str] = ..., items_here: _Optional[int] = ..., items_there: _Optional[int] = ..., ranges: _Optional[int] = ..., differing: _Optional[int] = ..., mended_here: _Optional[int] = ..., mended_there: _Optional[int] = ..., error: _Optional[str] = ..., undecided: _Optional[int] = ...) -> None: ...
+
+class RepairRequest(_message.Message):
+    __slots__ = ("cluster_id", "table", "trusted")
+    CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
+    TABLE_FIELD_NUMBER: _ClassVar[int]
+    TRUSTED_FIELD_NUMBER: _ClassVar[int]
+    cluster_id: str
+    table: str
+    trusted: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, cluster_id: _Optional[str] = ..., table: _Optional[str] = ..., trusted: _Optional[_Iterable[str]] = ...) -> None: ...
+
+class RelinkRequest(_message.Message):
+    __slots__ = ("to_region", "definition", "trusted")
+    TO_REGION_FIELD_NUMBER: _ClassVar[int]
+    DEFINITION_FIELD_NUMBER: _ClassVar[int]
+    TRUSTED_FIELD_NUMBER: _ClassVar[int]
+    to_region: str
+    definition: bytes
+    trusted: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, to_region: _Optional[str] = ..., definition: _Optional[bytes] = ..., trusted: _Optional[_Iterable[str]] = ...) -> None: ...
+
+class RepairReply(_message.Message):
+    __slots__ = ("links", "errors")
+    LINKS_FIELD_NUMBER: _ClassVar[int]
+    ERRORS_FIELD_NUMBER: _ClassVar[int]
+    links: _containers.RepeatedScalarFieldContainer[str]
+    errors: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, links: _Optional[_Iterable[str]] = ..., errors: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class JournalFrame(_message.Message):
     __slots__ = ("messages",)

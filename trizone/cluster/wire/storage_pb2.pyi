@@ -534,23 +534,37 @@ class TransactGet(_message.Message):
     def __init__(self, gets: _Optional[_Iterable[_Union[Get, _Mapping]]] = ..., versions_only: bool = ...) -> None: ...
 
 class RegionalWrite(_message.Message):
-    __slots__ = ("life", "source", "position", "rows", "read_ms", "from_journal")
+    __slots__ = ("life", "source", "position", "rows", "read_ms", "from_journal", "number", "attestations", "checks_floor")
     LIFE_FIELD_NUMBER: _ClassVar[int]
     SOURCE_FIELD_NUMBER: _ClassVar[int]
     POSITION_FIELD_NUMBER: _ClassVar[int]
     ROWS_FIELD_NUMBER: _ClassVar[int]
     READ_MS_FIELD_NUMBER: _ClassVar[int]
     FROM_JOURNAL_FIELD_NUMBER: _ClassVar[int]
+    NUMBER_FIELD_NUMBER: _ClassVar[int]
+    ATTESTATIONS_FIELD_NUMBER: _ClassVar[int]
+    CHECKS_FLOOR_FIELD_NUMBER: _ClassVar[int]
     life: int
     source: int
     position: int
     rows: _containers.RepeatedCompositeFieldContainer[RegionalRow]
     read_ms: int
     from_journal: bool
-    def __init__(self, life: _Optional[int] = ..., source: _Optional[int] = ..., position: _Optional[int] = ..., rows: _Optional[_Iterable[_Union[RegionalRow, _Mapping]]] = ..., read_ms: _Optional[int] = ..., from_journal: bool = ...) -> None: ...
+    number: int
+    attestations: _containers.RepeatedCompositeFieldContainer[Attestation]
+    checks_floor: bool
+    def __init__(self, life: _Optional[int] = ..., source: _Optional[int] = ..., position: _Optional[int] = ..., rows: _Optional[_Iterable[_Union[RegionalRow, _Mapping]]] = ..., read_ms: _Optional[int] = ..., from_journal: bool = ..., number: _Optional[int] = ..., attestations: _Optional[_Iterable[_Union[Attestation, _Mapping]]] = ..., checks_floor: bool = ...) -> None: ...
 
 class RegionalRow(_message.Message):
-    __slots__ = ("key", "body", "deleted", "size", "stamp", "region", "position")
+    __slots__ = ("key", "body", "deleted", "size", "stamp", "region", "position", "receipt")
+    class Receipt(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
+        __slots__ = ()
+        UNKNOWN: _ClassVar[RegionalRow.Receipt]
+        RECEIVED: _ClassVar[RegionalRow.Receipt]
+        UNCONFIRMED: _ClassVar[RegionalRow.Receipt]
+    UNKNOWN: RegionalRow.Receipt
+    RECEIVED: RegionalRow.Receipt
+    UNCONFIRMED: RegionalRow.Receipt
     KEY_FIELD_NUMBER: _ClassVar[int]
     BODY_FIELD_NUMBER: _ClassVar[int]
     DELETED_FIELD_NUMBER: _ClassVar[int]
@@ -558,6 +572,7 @@ class RegionalRow(_message.Message):
     STAMP_FIELD_NUMBER: _ClassVar[int]
     REGION_FIELD_NUMBER: _ClassVar[int]
     POSITION_FIELD_NUMBER: _ClassVar[int]
+    RECEIPT_FIELD_NUMBER: _ClassVar[int]
     key: bytes
     body: bytes
     deleted: bool
@@ -565,33 +580,84 @@ class RegionalRow(_message.Message):
     stamp: int
     region: str
     position: int
-    def __init__(self, key: _Optional[bytes] = ..., body: _Optional[bytes] = ..., deleted: bool = ..., size: _Optional[int] = ..., stamp: _Optional[int] = ..., region: _Optional[str] = ..., position: _Optional[int] = ...) -> None: ...
+    receipt: RegionalRow.Receipt
+    def __init__(self, key: _Optional[bytes] = ..., body: _Optional[bytes] = ..., deleted: bool = ..., size: _Optional[int] = ..., stamp: _Optional[int] = ..., region: _Optional[str] = ..., position: _Optional[int] = ..., receipt: _Optional[_Union[RegionalRow.Receipt, str]] = ...) -> None: ...
+
+class Attestation(_message.Message):
+    __slots__ = ("partition", "low", "high", "term", "position", "delivered", "floor", "number", "is_binding")
+    PARTITION_FIELD_NUMBER: _ClassVar[int]
+    LOW_FIELD_NUMBER: _ClassVar[int]
+    HIGH_FIELD_NUMBER: _ClassVar[int]
+    TERM_FIELD_NUMBER: _ClassVar[int]
+    POSITION_FIELD_NUMBER: _ClassVar[int]
+    DELIVERED_FIELD_NUMBER: _ClassVar[int]
+    FLOOR_FIELD_NUMBER: _ClassVar[int]
+    NUMBER_FIELD_NUMBER: _ClassVar[int]
+    IS_BINDING_FIELD_NUMBER: _ClassVar[int]
+    partition: int
+    low: bytes
+    high: bytes
+    term: int
+    position: int
+    delivered: int
+    floor: int
+    number: int
+    is_binding: bool
+    def __init__(self, partition: _Optional[int] = ..., low: _Optional[bytes] = ..., high: _Optional[bytes] = ..., term: _Optional[int] = ..., position: _Optional[int] = ..., delivered: _Optional[int] = ..., floor: _Optional[int] = ..., number: _Optional[int] = ..., is_binding: bool = ...) -> None: ...
+
+class Testimony(_message.Message):
+    __slots__ = ("low", "high", "attestations")
+    LOW_FIELD_NUMBER: _ClassVar[int]
+    HIGH_FIELD_NUMBER: _ClassVar[int]
+    ATTESTATIONS_FIELD_NUMBER: _ClassVar[int]
+    low: bytes
+    high: bytes
+    attestations: _containers.RepeatedCompositeFieldContainer[Attestation]
+    def __init__(self, low: _Optional[bytes] = ..., high: _Optional[bytes] = ..., attestations: _Optional[_Iterable[_Union[Attestation, _Mapping]]] = ...) -> None: ...
+
+class RegionRollCall(_message.Message):
+    __slots__ = ("epoch", "term", "testimonies")
+    EPOCH_FIELD_NUMBER: _ClassVar[int]
+    TERM_FIELD_NUMBER: _ClassVar[int]
+    TESTIMONIES_FIELD_NUMBER: _ClassVar[int]
+    epoch: int
+    term: int
+    testimonies: _containers.RepeatedCompositeFieldContainer[Testimony]
+    def __init__(self, epoch: _Optional[int] = ..., term: _Optional[int] = ..., testimonies: _Optional[_Iterable[_Union[Testimony, _Mapping]]] = ...) -> None: ...
 
 class ReadChanges(_message.Message):
-    __slots__ = ("number", "after", "confirmed", "wait_ms", "reader", "expect_active")
+    __slots__ = ("number", "after", "confirmed", "wait_ms", "reader", "expect_active", "term")
     NUMBER_FIELD_NUMBER: _ClassVar[int]
     AFTER_FIELD_NUMBER: _ClassVar[int]
     CONFIRMED_FIELD_NUMBER: _ClassVar[int]
     WAIT_MS_FIELD_NUMBER: _ClassVar[int]
     READER_FIELD_NUMBER: _ClassVar[int]
     EXPECT_ACTIVE_FIELD_NUMBER: _ClassVar[int]
+    TERM_FIELD_NUMBER: _ClassVar[int]
     number: int
     after: int
     confirmed: int
     wait_ms: int
     reader: int
     expect_active: bool
-    def __init__(self, number: _Optional[int] = ..., after: _Optional[int] = ..., confirmed: _Optional[int] = ..., wait_ms: _Optional[int] = ..., reader: _Optional[int] = ..., expect_active: bool = ...) -> None: ...
+    term: int
+    def __init__(self, number: _Optional[int] = ..., after: _Optional[int] = ..., confirmed: _Optional[int] = ..., wait_ms: _Optional[int] = ..., reader: _Optional[int] = ..., expect_active: bool = ..., term: _Optional[int] = ...) -> None: ...
 
 class ReadRegion(_message.Message):
-    __slots__ = ("number", "settle_ms", "taken")
+    __slots__ = ("number", "settle_ms", "taken", "roll_call", "testifies", "expect_active")
     NUMBER_FIELD_NUMBER: _ClassVar[int]
     SETTLE_MS_FIELD_NUMBER: _ClassVar[int]
     TAKEN_FIELD_NUMBER: _ClassVar[int]
+    ROLL_CALL_FIELD_NUMBER: _ClassVar[int]
+    TESTIFIES_FIELD_NUMBER: _ClassVar[int]
+    EXPECT_ACTIVE_FIELD_NUMBER: _ClassVar[int]
     number: int
     settle_ms: int
     taken: int
-    def __init__(self, number: _Optional[int] = ..., settle_ms: _Optional[int] = ..., taken: _Optional[int] = ...) -> None: ...
+    roll_call: RegionRollCall
+    testifies: bool
+    expect_active: bool
+    def __init__(self, number: _Optional[int] = ..., settle_ms: _Optional[int] = ..., taken: _Optional[int] = ..., roll_call: _Optional[_Union[RegionRollCall, _Mapping]] = ..., testifies: bool = ..., expect_active: bool = ...) -> None: ...
 
 class DropTombstones(_message.Message):
     __slots__ = ("stamp", "orphans", "position")
@@ -604,26 +670,32 @@ class DropTombstones(_message.Message):
     def __init__(self, stamp: _Optional[int] = ..., orphans: bool = ..., position: _Optional[int] = ...) -> None: ...
 
 class Digest(_message.Message):
-    __slots__ = ("low", "high", "after")
-    LOW_FIELD_NUMBER: _ClassVar[int]
-    HIGH_FIELD_NUMBER: _ClassVar[int]
-    AFTER_FIELD_NUMBER: _ClassVar[int]
-    low: bytes
-    high: bytes
-    after: bytes
-    def __init__(self, low: _Optional[bytes] = ..., high: _Optional[bytes] = ..., after: _Optional[bytes] = ...) -> None: ...
-
-class ReadRange(_message.Message):
-    __slots__ = ("low", "high", "after", "tombstones")
+    __slots__ = ("low", "high", "after", "tombstones", "number")
     LOW_FIELD_NUMBER: _ClassVar[int]
     HIGH_FIELD_NUMBER: _ClassVar[int]
     AFTER_FIELD_NUMBER: _ClassVar[int]
     TOMBSTONES_FIELD_NUMBER: _ClassVar[int]
+    NUMBER_FIELD_NUMBER: _ClassVar[int]
     low: bytes
     high: bytes
     after: bytes
     tombstones: bool
-    def __init__(self, low: _Optional[bytes] = ..., high: _Optional[bytes] = ..., after: _Optional[bytes] = ..., tombstones: bool = ...) -> None: ...
+    number: int
+    def __init__(self, low: _Optional[bytes] = ..., high: _Optional[bytes] = ..., after: _Optional[bytes] = ..., tombstones: bool = ..., number: _Optional[int] = ...) -> None: ...
+
+class ReadRange(_message.Message):
+    __slots__ = ("low", "high", "after", "tombstones", "number")
+    LOW_FIELD_NUMBER: _ClassVar[int]
+    HIGH_FIELD_NUMBER: _ClassVar[int]
+    AFTER_FIELD_NUMBER: _ClassVar[int]
+    TOMBSTONES_FIELD_NUMBER: _ClassVar[int]
+    NUMBER_FIELD_NUMBER: _ClassVar[int]
+    low: bytes
+    high: bytes
+    after: bytes
+    tombstones: bool
+    number: int
+    def __init__(self, low: _Optional[bytes] = ..., high: _Optional[bytes] = ..., after: _Optional[bytes] = ..., tombstones: bool = ..., number: _Optional[int] = ...) -> None: ...
 
 class ReplyBatch(_message.Message):
     __slots__ = ("replies", "working", "has_clients")
@@ -682,7 +754,7 @@ class ItemReply(_message.Message):
     def __init__(self, item: _Optional[bytes] = ..., size: _Optional[int] = ..., charged_size: _Optional[int] = ...) -> None: ...
 
 class WriteReply(_message.Message):
-    __slots__ = ("attributes", "old_size", "new_size", "local_index_units", "collection_size", "global_index_units", "vector_index_bytes", "charged_size", "taken", "won", "lost", "dropped", "more", "is_fenced")
+    __slots__ = ("attributes", "old_size", "new_size", "local_index_units", "collection_size", "global_index_units", "vector_index_bytes", "charged_size", "taken", "won", "lost", "dropped", "more", "is_fenced", "attestations", "below_floor", "locked")
     ATTRIBUTES_FIELD_NUMBER: _ClassVar[int]
     OLD_SIZE_FIELD_NUMBER: _ClassVar[int]
     NEW_SIZE_FIELD_NUMBER: _ClassVar[int]
@@ -697,6 +769,9 @@ class WriteReply(_message.Message):
     DROPPED_FIELD_NUMBER: _ClassVar[int]
     MORE_FIELD_NUMBER: _ClassVar[int]
     IS_FENCED_FIELD_NUMBER: _ClassVar[int]
+    ATTESTATIONS_FIELD_NUMBER: _ClassVar[int]
+    BELOW_FLOOR_FIELD_NUMBER: _ClassVar[int]
+    LOCKED_FIELD_NUMBER: _ClassVar[int]
     attributes: bytes
     old_size: int
     new_size: int
@@ -711,10 +786,13 @@ class WriteReply(_message.Message):
     dropped: int
     more: bool
     is_fenced: bool
-    def __init__(self, attributes: _Optional[bytes] = ..., old_size: _Optional[int] = ..., new_size: _Optional[int] = ..., local_index_units: _Optional[_Iterable[int]] = ..., collection_size: _Optional[int] = ..., global_index_units: _Optional[_Iterable[int]] = ..., vector_index_bytes: _Optional[_Iterable[int]] = ..., charged_size: _Optional[int] = ..., taken: _Optional[int] = ..., won: _Optional[int] = ..., lost: _Optional[int] = ..., dropped: _Optional[int] = ..., more: bool = ..., is_fenced: bool = ...) -> None: ...
+    attestations: _containers.RepeatedCompositeFieldContainer[Attestation]
+    below_floor: _containers.RepeatedScalarFieldContainer[bytes]
+    locked: _containers.RepeatedScalarFieldContainer[bytes]
+    def __init__(self, attributes: _Optional[bytes] = ..., old_size: _Optional[int] = ..., new_size: _Optional[int] = ..., local_index_units: _Optional[_Iterable[int]] = ..., collection_size: _Optional[int] = ..., global_index_units: _Optional[_Iterable[int]] = ..., vector_index_bytes: _Optional[_Iterable[int]] = ..., charged_size: _Optional[int] = ..., taken: _Optional[int] = ..., won: _Optional[int] = ..., lost: _Optional[int] = ..., dropped: _Optional[int] = ..., more: bool = ..., is_fenced: bool = ..., attestations: _Optional[_Iterable[_Union[Attestation, _Mapping]]] = ..., below_floor: _Optional[_Iterable[bytes]] = ..., locked: _Optional[_Iterable[bytes]] = ...) -> None: ...
 
 class ChangesReply(_message.Message):
-    __slots__ = ("rows", "next", "cut_off", "busy", "filled", "cursor", "more", "read_ms")
+    __slots__ = ("rows", "next", "cut_off", "busy", "filled", "cursor", "more", "read_ms", "needs_roll_call", "attestations")
     ROWS_FIELD_NUMBER: _ClassVar[int]
     NEXT_FIELD_NUMBER: _ClassVar[int]
     CUT_OFF_FIELD_NUMBER: _ClassVar[int]
@@ -723,6 +801,8 @@ class ChangesReply(_message.Message):
     CURSOR_FIELD_NUMBER: _ClassVar[int]
     MORE_FIELD_NUMBER: _ClassVar[int]
     READ_MS_FIELD_NUMBER: _ClassVar[int]
+    NEEDS_ROLL_CALL_FIELD_NUMBER: _ClassVar[int]
+    ATTESTATIONS_FIELD_NUMBER: _ClassVar[int]
     rows: _containers.RepeatedCompositeFieldContainer[RegionalRow]
     next: int
     cut_off: bool
@@ -731,10 +811,12 @@ class ChangesReply(_message.Message):
     cursor: int
     more: bool
     read_ms: int
-    def __init__(self, rows: _Optional[_Iterable[_Union[RegionalRow, _Mapping]]] = ..., next: _Optional[int] = ..., cut_off: bool = ..., busy: bool = ..., filled: bool = ..., cursor: _Optional[int] = ..., more: bool = ..., read_ms: _Optional[int] = ...) -> None: ...
+    needs_roll_call: bool
+    attestations: _containers.RepeatedCompositeFieldContainer[Attestation]
+    def __init__(self, rows: _Optional[_Iterable[_Union[RegionalRow, _Mapping]]] = ..., next: _Optional[int] = ..., cut_off: bool = ..., busy: bool = ..., filled: bool = ..., cursor: _Optional[int] = ..., more: bool = ..., read_ms: _Optional[int] = ..., needs_roll_call: bool = ..., attestations: _Optional[_Iterable[_Union[Attestation, _Mapping]]] = ...) -> None: ...
 
 class RegionReply(_message.Message):
-    __slots__ = ("cursor", "applied", "settled", "waiting_since_ms", "waiting", "filled", "cut_off", "tombstones")
+    __slots__ = ("cursor", "applied", "settled", "waiting_since_ms", "waiting", "filled", "cut_off", "tombstones", "epoch", "went_back", "term", "attestations", "testimony")
     CURSOR_FIELD_NUMBER: _ClassVar[int]
     APPLIED_FIELD_NUMBER: _ClassVar[int]
     SETTLED_FIELD_NUMBER: _ClassVar[int]
@@ -743,6 +825,11 @@ class RegionReply(_message.Message):
     FILLED_FIELD_NUMBER: _ClassVar[int]
     CUT_OFF_FIELD_NUMBER: _ClassVar[int]
     TOMBSTONES_FIELD_NUMBER: _ClassVar[int]
+    EPOCH_FIELD_NUMBER: _ClassVar[int]
+    WENT_BACK_FIELD_NUMBER: _ClassVar[int]
+    TERM_FIELD_NUMBER: _ClassVar[int]
+    ATTESTATIONS_FIELD_NUMBER: _ClassVar[int]
+    TESTIMONY_FIELD_NUMBER: _ClassVar[int]
     cursor: int
     applied: int
     settled: int
@@ -751,17 +838,24 @@ class RegionReply(_message.Message):
     filled: bool
     cut_off: bool
     tombstones: bool
-    def __init__(self, cursor: _Optional[int] = ..., applied: _Optional[int] = ..., settled: _Optional[int] = ..., waiting_since_ms: _Optional[int] = ..., waiting: _Optional[int] = ..., filled: bool = ..., cut_off: bool = ..., tombstones: bool = ...) -> None: ...
+    epoch: int
+    went_back: bool
+    term: int
+    attestations: _containers.RepeatedCompositeFieldContainer[Attestation]
+    testimony: Testimony
+    def __init__(self, cursor: _Optional[int] = ..., applied: _Optional[int] = ..., settled: _Optional[int] = ..., waiting_since_ms: _Optional[int] = ..., waiting: _Optional[int] = ..., filled: bool = ..., cut_off: bool = ..., tombstones: bool = ..., epoch: _Optional[int] = ..., went_back: bool = ..., term: _Optional[int] = ..., attestations: _Optional[_Iterable[_Union[Attestation, _Mapping]]] = ..., testimony: _Optional[_Union[Testimony, _Mapping]] = ...) -> None: ...
 
 class DigestReply(_message.Message):
-    __slots__ = ("sum", "items", "after")
+    __slots__ = ("sum", "items", "after", "size")
     SUM_FIELD_NUMBER: _ClassVar[int]
     ITEMS_FIELD_NUMBER: _ClassVar[int]
     AFTER_FIELD_NUMBER: _ClassVar[int]
+    SIZE_FIELD_NUMBER: _ClassVar[int]
     sum: bytes
     items: int
     after: bytes
-    def __init__(self, sum: _Optional[bytes] = ..., items: _Optional[int] = ..., after: _Optional[bytes] = ...) -> None: ...
+    size: int
+    def __init__(self, sum: _Optional[bytes] = ..., items: _Optional[int] = ..., after: _Optional[bytes] = ..., size: _Optional[int] = ...) -> None: ...
 
 class RangeReply(_message.Message):
     __slots__ = ("rows", "after", "read_ms")

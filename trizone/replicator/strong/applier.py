@@ -18,7 +18,8 @@ from trizone.cluster.wire import regions_pb2, storage_pb2
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.table import Table
 from trizone.replication.messages import Entry
-from trizone.replicator.apply import NotInRegionError, by_partition
+from trizone.replicator.apply import by_partition
+from trizone.replicator.naming import NotInRegionError
 from trizone.replicator.strong.context import JournalContext
 from trizone.replicator.strong.log import JournalLog
 

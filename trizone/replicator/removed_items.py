@@ -1,0 +1,79 @@
+"""Saves the items that a refill is about to remove, in an ordinary table of the same region."""
+
+from __future__ import annotations
+
+import logging
+import re
+import time
+from collections.abc import Sequence
+from typing import Final
+from uuid import UUID
+
+from trizone.cluster.requests.call import Call
+from trizone.cluster.runtime.clock import Clock
+from trizone.cluster.runtime.random_source import RandomSource
+from trizone.cluster.wire import storage_pb2
+from trizone.dynamo.errors import ApiError
+from trizone.dynamo.regions import NOT_READY
+from trizone.dynamo.table import RegionReplica, Table
+from trizone.replicator.catalog import RegionCatalog
+from trizone.replicator.naming import PartitionCaller, succeeded
+
+NAME_CHARACTERS_MAX: Final = 255
+
+_log = logging.getLogger(__name__)
+
+
+class RemovedItems:
+    """Writes to one table for each time that a link was in trouble. Only an operator deletes these tables."""
+
+    def __init__(self, catalog: RegionCatalog, requests: PartitionCaller, clock: Clock, random: RandomSource) -> None:
+        self._catalog = catalog
+        self._requests = requests
+        self._clock = clock
+        self._random = random
+
+    async def save(self, table: Table, entry: RegionReplica, rows: Sequence[storage_pb2.RegionalRow]) -> None:
+        """Return once the rows are durable. Raises ApiError, with the type NOT_READY while their table is created."""
+        suffix = time.strftime(".removed-%Y%m%d-%H%M%S", time.gmtime(entry.link.since_ms // 1000))
+        name = table.name[: NAME_CHARACTERS_MAX - len(suffix)] + suffix
+        saved = self._catalog.topology.table_named(name) or await self._create(table, name)
+        if saved is None or saved.status != "ACTIVE":
+            raise ApiError(NOT_READY, f"Table {name}, which saves the removed items, is not active yet")
+        if saved.keys != table.keys or saved.region:
+            raise ApiError("ResourceInUseException", f"Delete table {name}, whose name is needed for removed items")
+        calls = [
+            Call(saved, row.key, storage_pb2.Put(key=row.key, item=row.body, size=row.size), self._operation_id())
+            for row in rows
+        ]
+        for result in await self._requests.call_all(calls):
+            succeeded(result)
+
+    def _operation_id(self) -> int:
+        return self._random.below((1 << 64) - 1) + 1
+
+    async def _create(self, table: Table, name: str) -> Table | None:
+        """Create the table with the original's keys and protection. Return None if another call came first."""
+        own_arn = re.compile(rf':table/{re.escape(table.name)}(?=["/])')
+        definition = Table(
+            id=0,
+            name=name,
+            schema_version=1,
+            attribute_types={each: table.attribute_types[each] for each in (*table.keys.hash, *table.keys.range)},
+            keys=table.keys,
+            created=self._clock.wall(),
+            table_id=str(UUID(bytes=self._random.bytes(16), version=4)),
+            billing="PAY_PER_REQUEST",
+            throttling="off",
+            sse_key=table.sse_key,
+            tags=table.tags,
+            resource_policy=own_arn.sub(f":table/{name}", table.resource_policy),
+        )
+        try:
+            created = await self._catalog.changes.create_table(definition, inherits_key=True)
+        except ApiError as error:
+            if error.type == "ResourceInUseException":
+                return None
+            raise ApiError(error.type, f"Table {name} cannot be created for removed items: {error.message}") from error
+        _log.warning("table %s saves the items that a refill removes from table %s", name, table.name)
+        return created
