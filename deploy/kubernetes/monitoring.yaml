@@ -513,6 +513,14 @@ spec:
           annotations:
             summary: "The replicators of {{ $labels.receiving_region }} do not answer"
             runbook_url: '{{ or $externalLabels.runbook "docs/using/troubleshooting.md" }}#trizoneregionunreachable'
+        # A refill that takes long shows in TrizoneRegionLag.
+        - alert: TrizoneRegionLinkDown
+          expr: max by (table, receiving_region, state) (trizone_region_link_state{state!="refilling"}) > 0
+          for: 2m
+          labels: { severity: page }
+          annotations:
+            summary: "The link of {{ $labels.table }} to {{ $labels.receiving_region }} is {{ $labels.state }}"
+            runbook_url: '{{ or $externalLabels.runbook "docs/using/troubleshooting.md" }}#trizoneregionlinkdown'
         - alert: TrizoneRegionClockAhead
           expr: max by (table, receiving_region) (trizone_region_parked) > 0
           for: 2m

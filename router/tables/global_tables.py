@@ -11,7 +11,7 @@ from typing import Any, Final
 
 import msgspec
 
-from trizone.api.tables.replicas import VIEW, is_replica, other_replicas_of, status_of, with_replica
+from trizone.api.tables.replicas import VIEW, is_replica, link_members, other_replicas_of, status_of, with_replica
 from trizone.api.tables.table_checks import INVALID
 from trizone.dynamo.errors import ApiError, validation
 from trizone.dynamo.regions import made_global, replica_of
@@ -87,8 +87,11 @@ def describe_global_table(table: Table, account_id: str) -> dict[str, Any]:
     """The GlobalTableDescription."""
     group = replication_group(table)
     statuses = {status for _, status in group}
+    links = {replica.region: link_members(table, replica) for replica in table.replicas}
     return {
-        "ReplicationGroup": [{"RegionName": region, "ReplicaStatus": status} for region, status in group],
+        "ReplicationGroup": [
+            {"RegionName": region, "ReplicaStatus": status} | links[region] for region, status in group
+        ],
         "GlobalTableArn": f"arn:aws:dynamodb::{account_id}:global-table/{table.name}",
         "CreationDateTime": round(min(replica.since for replica in table.replicas) / 1000, 3),
         "GlobalTableStatus": "ACTIVE" if statuses <= {"ACTIVE"} else "UPDATING",

@@ -48,9 +48,14 @@ REGIONS = Board(
                     ),
                 ),
                 Panel(
-                    "Parked",
-                    "1 while changes are too far ahead of a region's clock.",
-                    (Query("max by (table, receiving_region) (trizone_region_parked)", _LINK),),
+                    "Links in trouble",
+                    "1 while a link is broken, refilling, held or dissolved, or parked because the clocks differ.",
+                    (
+                        Query("max by (table, receiving_region) (trizone_region_parked)", _LINK + " parked"),
+                        Query(
+                            "max by (table, receiving_region, state) (trizone_region_link_state)", _LINK + " {{state}}"
+                        ),
+                    ),
                 ),
                 Panel(
                     "Regions that do not answer",

@@ -1,4 +1,4 @@
-"""Defines and runs `trizone regions status`, `compare` and `detach`, which ask each region's replicator process.
+"""Defines and runs the commands of `trizone regions`, which ask each region's replicator process.
 
 A *link* sends one global table's changes from one region to another. A *strong table* is strongly consistent across
 regions, and uses a log that they share, its *journal*. A *witness* region votes in it without having the table.
@@ -39,6 +39,15 @@ def define_regions(regions: Parser) -> None:
     )
     detach.add_argument("table", help="the strong table's name")
     detach.add_argument("--unsafe", action="store_true", help="go ahead, and lose what only the other regions had")
+    trust = regions.add_subcommand("trust", "release a held link, by naming the region whose items are right", _trust)
+    trust.add_argument("table", help="the global table's name")
+    trust.add_argument(
+        "trusted", metavar="region", nargs="+", help="an undecided item stays if one of these regions has it"
+    )
+    rejoin = regions.add_subcommand("rejoin", "join the regions of a dissolved global table again", _rejoin)
+    rejoin.add_argument("table", help="the global table's name")
+    add_target(trust, config="a replicator's settings")
+    add_target(rejoin, config="a replicator's settings")
     add_target(detach, config="a replicator's settings")
     add_target(status, config="a replicator's settings", url=parse_endpoint)
     add_target(compare, config="a replicator's settings")
@@ -52,6 +61,18 @@ def _detach(arguments: argparse.Namespace) -> None:
     from trizone.cli.region_detaching import detach
 
     detach(client_for(arguments), arguments.table, unsafe=arguments.unsafe)
+
+
+def _trust(arguments: argparse.Namespace) -> None:
+    from trizone.cli.region_repairs import trust
+
+    trust(client_for(arguments), arguments.table, arguments.trusted)
+
+
+def _rejoin(arguments: argparse.Namespace) -> None:
+    from trizone.cli.region_repairs import rejoin
+
+    rejoin(client_for(arguments), arguments.table)
 
 
 def _compare(arguments: argparse.Namespace) -> int:
@@ -111,11 +132,23 @@ def show_status(found: dict[str, Any], *, as_json: bool, details: bool = False) 
         print_table(("table", "regions", *FIGURES), (_table_row(name, tables[name]) for name in sorted(tables)))
     elif not missing and not journals:
         print("no global tables yet")
+    for text in _explanations(tables):
+        print(f"\n{printable(text)}")
     if journals:
         if tables:
             print()
         print_table(JOURNAL_COLUMNS, sorted(journals, key=lambda row: row[:2]))
     return missing
+
+
+def _explanations(tables: dict[str, list[tuple[str, Any]]]) -> list[str]:
+    """Return what each link in trouble needs, once for both its directions."""
+    found: dict[tuple[str, ...], str] = {}
+    for name in sorted(tables):
+        for source, link in tables[name]:
+            if link.explanation:
+                found.setdefault((name, link.link, *sorted((source, link.region))), link.explanation)
+    return list(found.values())
 
 
 def _journal_row(region: str, journal: Any) -> tuple[object, ...]:
@@ -151,7 +184,7 @@ def _table_row(name: str, links: Sequence[tuple[str, Any]]) -> Sequence[object]:
 
 def _figures(links: Sequence[Any]) -> Sequence[object]:
     """Return the worst state, the longest lag, the sums and the newest error of some links."""
-    unsettled = ",".join(sorted({link.state for link in links} - {"ACTIVE"}))
+    unsettled = ",".join(sorted({link.link if link.explanation else link.state for link in links} - {"ACTIVE"}))
     return (
         Styled("parked", RED) if any(link.parked for link in links) else unsettled or "ACTIVE",
         f"{max(link.lag_seconds for link in links):.1f} s",

@@ -20,7 +20,7 @@ from trizone.toolkit.client.status_model import (
     Status,
     TableStatus,
     health_of,
-    identity_findings,
+    status_findings,
 )
 from trizone.toolkit.terminal.text import GREEN, RED, YELLOW, Styled, counted, print_table, printable
 
@@ -40,6 +40,7 @@ _OPTIONAL_JSON_FIELDS = (
     "refusals",
     "catalog_problems",
     "node_warnings",
+    "region_links",
     "clocks",
     "unevaluable_denies",
     "unmatched_denies",
@@ -84,7 +85,7 @@ def show(status: Status, *, as_json: bool, details: bool = False) -> None:
     for finding, remedy in describe_impairments(status.impaired, status.slow_nodes, status.broken_links):
         print(f"\n{printable(finding)}\n  {printable(remedy)}")
     _show_problems(status)
-    for line in (*identity_findings(status), *describe_clocks(status.clocks)):
+    for line in (*status_findings(status), *describe_clocks(status.clocks)):
         print(f"\n{printable(line)}")
     _show_hot(status)
     _show_archive(status)
@@ -197,7 +198,9 @@ def _table_health(status: Status) -> Iterator[Sequence[object]]:
         worst = min((health_of(partition, status) for partition in partitions), key=WORST_FIRST.index)
         active = [partition for partition in partitions if not partition.children]
         led = sum(partition.leader is not None for partition in active)
-        yield name or INTERNAL_NAME, _state(worst), len(active), led, _note(partitions, status)
+        links = [f"link to {link.region} {link.state}" for link in status.region_links if link.table == name]
+        note = "; ".join(filter(None, (_note(partitions, status), *links)))
+        yield name or INTERNAL_NAME, _state("degraded" if links and worst == "ok" else worst), len(active), led, note
 
 
 def _note(partitions: Sequence[PartitionStatus], status: Status) -> str:

@@ -75,7 +75,9 @@ def _of_table(statuses: list[Status], name: str) -> list[Status]:
     for status in statuses:
         partitions = own(status.partitions)
         if partitions:
-            found.append(replace(status, partitions=partitions, sealed_partitions=own(status.sealed_partitions)))
+            sealed = own(status.sealed_partitions)
+            links = tuple(link for link in status.region_links if link.table == name)
+            found.append(replace(status, partitions=partitions, sealed_partitions=sealed, region_links=links))
     if not found:
         meant = closest(name, {table.name for status in statuses for table in status.tables})
         raise CommandError(f"There is no table {name}.{suggestion(meant)}", code=1)

@@ -329,6 +329,8 @@ class RegionMembership:
             await self._supersede_entry(table, entry, "CREATION_FAILED")
         elif reply.error:
             _log.info("table %s has no replica in %s yet: %s", table.name, entry.region, reply.error)
+        else:
+            await self._set_state(table, entry, "FILLING")
 
     async def _cut_off_if_lost(self, table: Table, entry: RegionReplica, *, is_missing: bool) -> None:
         """Cut a region off once its exchanges have lacked the table for `LOST_TIMEOUT_S`."""

@@ -101,6 +101,7 @@ class Replicator:
         )
         self._transport = transport
         self._links: dict[LinkKey, tuple[Link, asyncio.Task[None]]] = {}
+        self._linked_for: Topology | None = None
         self._tasks = Tasks()
         self._server: Server | None = None
         self._comparisons: dict[tuple[int, str], _LastComparison] = {}  # by table id and region
@@ -184,13 +185,16 @@ class Replicator:
         self.update_links()
 
     async def _refill_round(self) -> None:
-        before = self.catalog.topology
         await self._refills.round()
-        if self.catalog.topology is not before:
+        self._follow_catalog()
+
+    def _follow_catalog(self) -> None:
+        if self.catalog.topology is not self._linked_for:
             self.update_links()
 
     def update_links(self) -> None:
         """Start and stop links to match the catalog."""
+        self._linked_for = self.catalog.topology
         wanted = wanted_links(self.catalog.global_tables(), self.topology, receiving_regions)
         for key in [key for key in self._links if key not in wanted]:
             self._links.pop(key)[1].cancel()  # the link's task
@@ -286,7 +290,7 @@ class Replicator:
                 "Regions/Mend": partial(_serve, regions_pb2.MendRequest, self._applier.mend),
                 "Regions/Digest": partial(_serve, regions_pb2.DigestRequest, self._ranges.digest),
                 "Regions/Rows": partial(_serve, regions_pb2.RowsRequest, self._ranges.rows),
-                "Regions/RollCall": partial(_serve, regions_pb2.RollCallRequest, self.attester.serve_roll_call),
+                "Regions/RollCall": partial(_serve, regions_pb2.RollCallRequest, self._roll_call),
                 "Regions/Attest": partial(_serve, regions_pb2.AttestRequest, self.attester.serve_attest),
                 "Regions/Repair": partial(_serve, regions_pb2.RepairRequest, self.repairs.repair),
                 "Regions/Relink": partial(_serve, regions_pb2.RelinkRequest, self.repairs.relink),
@@ -298,6 +302,14 @@ class Replicator:
             },
             streams={"Regions/Journal": self.journals.serve_region, "Replicator/Strong": self.journals.serve_router},
         )
+
+    async def _roll_call(self, request: regions_pb2.RollCallRequest) -> regions_pb2.RollCallReply:
+        """Serve `Regions/RollCall`. A new replica starts its links at once, since the caller waits for them."""
+        table = self.catalog.topology.table_named(request.table.table)
+        if table is not None and table.status == "CREATING":
+            await self.catalog.refresh()
+        self._follow_catalog()
+        return await self.attester.serve_roll_call(request)
 
     async def _status(self, request: regions_pb2.StatusRequest) -> regions_pb2.StatusReply:
         """Serve `trizone regions status`. A request for another cluster gets an empty reply."""

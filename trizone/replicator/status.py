@@ -123,14 +123,13 @@ class ReplicatorMetrics(Collector):
         )
         troubled = GaugeMetricFamily(
             "trizone_region_link_state",
-            "1 while a link is broken, refilling, held or dissolved.",
+            "1 while a link is broken, refilling, held or dissolved, and 0 while it is intact.",
             labels=(*LABELS, "state"),
         )
         now = self._replicator.now()
         for link in self._replicator.table_links():
             labels = (link.table, link.region)
-            if link.link.state != "INTACT":
-                troubled.add_metric((*labels, link.link.state.lower()), 1)
+            troubled.add_metric((*labels, link.link.state.lower()), link.link.state != "INTACT")
             lag.add_metric(labels, link.lag(now))
             pending.add_metric(labels, link.pending)
             parked.add_metric(labels, any(each.parked for each in link.partitions))

@@ -1021,6 +1021,28 @@ tests:
       - eval_time: 10m
         alertname: TrizoneRegionUnreachable
         exp_alerts: []
+  - name: TrizoneRegionLinkDown fires
+    interval: 1m
+    external_labels: { runbook: "https://docs.example.com/runbook" }
+    input_series:
+      - { series: 'trizone_region_link_state{table="orders",receiving_region="eu-west-1",state="held"}', values: "1x20" }
+    alert_rule_test:
+      - eval_time: 10m
+        alertname: TrizoneRegionLinkDown
+        exp_alerts:
+          - exp_labels: { severity: page, table: "orders", receiving_region: "eu-west-1", state: "held" }
+            exp_annotations:
+              summary: "The link of orders to eu-west-1 is held"
+              runbook_url: https://docs.example.com/runbook#trizoneregionlinkdown
+  - name: TrizoneRegionLinkDown stays silent
+    interval: 1m
+    input_series:
+      - { series: 'trizone_region_link_state{table="orders",receiving_region="eu-west-1",state="intact"}', values: "0x20" }
+      - { series: 'trizone_region_link_state{table="songs",receiving_region="eu-west-1",state="refilling"}', values: "1x20" }
+    alert_rule_test:
+      - eval_time: 10m
+        alertname: TrizoneRegionLinkDown
+        exp_alerts: []
   - name: TrizoneRegionClockAhead fires
     interval: 1m
     external_labels: { runbook: "https://docs.example.com/runbook" }

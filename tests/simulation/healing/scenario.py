@@ -84,7 +84,7 @@ class _Model:
                 known[key] = version, codec.body_of(stored)
 
     def last_writes(self):
-        """A refill's tombstone has the version of the item that it removes. The item wins here, as its body is longer."""
+        """A refill's tombstone has the version of the item that it removes. Here the item wins, by its body."""
         last = {}
         for known in self.known.values():
             for key, write in known.items():

@@ -36,7 +36,7 @@ async def described(table, region):
 
 def metric(table, region, name):
     (family,) = (each for each in ReplicatorMetrics(table.replicator(region)).collect() if each.name == name)
-    return {tuple(sample.labels.values()): sample.value for sample in family.samples}
+    return {tuple(sample.labels.values()): sample.value for sample in family.samples if sample.value}
 
 
 async def deleted_for_good(table, region, *ids, left=()):

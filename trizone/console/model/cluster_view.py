@@ -29,7 +29,7 @@ from trizone.console.model.cells import (
 from trizone.console.model.table_view import key_label
 from trizone.toolkit.client.clock_status import describe_clocks
 from trizone.toolkit.client.sickness_status import describe_impairments
-from trizone.toolkit.client.status_model import PartitionStatus, Status, health_of, identity_findings
+from trizone.toolkit.client.status_model import PartitionStatus, Status, health_of, status_findings
 
 REFRESH_S: Final = 0.5
 REFRESH_PER_PARTITION_S: Final = 0.005
@@ -116,7 +116,7 @@ class ClusterPicture:
         states = {health_of(each, self.status) for each in self.status.partitions}
         if any(node.state != "up" for node in self.nodes.values()) or not self.status.has_catalog:
             states.add("degraded")
-        if self.status.impaired or self.status.broken_links:
+        if self.status.impaired or self.status.broken_links or self.status.region_links:
             states.add("impaired")
         return next((each for each in _WORST_FIRST if each in states), "ok")
 
@@ -124,7 +124,7 @@ class ClusterPicture:
     def findings(self) -> list[str]:
         """A paragraph for each impaired node, broken link, refusal and wrong clock, with its remedy."""
         sickness = describe_impairments(self.status.impaired, self.status.slow_nodes, self.status.broken_links)
-        return [*map(" ".join, sickness), *identity_findings(self.status), *describe_clocks(self.status.clocks)]
+        return [*map(" ".join, sickness), *status_findings(self.status), *describe_clocks(self.status.clocks)]
 
     @property
     def busy(self) -> bool:

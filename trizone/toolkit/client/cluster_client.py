@@ -233,6 +233,12 @@ class ClusterClient:
             raise needs_settings(self.target, "name a replicator's settings with --config")
         return asyncio.run(replicators.compare(self.target, table))
 
+    def repair_links(self, table: str, trusted: Sequence[str]) -> regions_pb2.RepairReply:
+        """Release a global table's held links to the `trusted` regions or, without any, rejoin its regions."""
+        if isinstance(self.target, Endpoint):
+            raise needs_settings(self.target, "name a replicator's settings with --config")
+        return asyncio.run(replicators.repair(self.target, table, trusted))
+
     def _run_file(self) -> RunFile | None:
         """Return the list of processes that `trizone up` has written, or None unless the target is a data directory."""
         if not isinstance(self.target, Path):

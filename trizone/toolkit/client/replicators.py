@@ -3,14 +3,22 @@
 from __future__ import annotations
 
 import os
+from collections.abc import Sequence
 from pathlib import Path
 
-from google.protobuf.message import DecodeError
+from google.protobuf.message import DecodeError, Message
 
 from trizone.cluster.clients.survey import REGIONS_PATH, ReplicatorSurvey
 from trizone.cluster.net.transport import TransportError
 from trizone.cluster.settings import ReplicatorSettings
-from trizone.cluster.wire.regions_pb2 import CompareReply, CompareRequest, StatusReply, StatusRequest
+from trizone.cluster.wire.regions_pb2 import (
+    CompareReply,
+    CompareRequest,
+    RepairReply,
+    RepairRequest,
+    StatusReply,
+    StatusRequest,
+)
 from trizone.errors import SetupError, UnreachableError
 from trizone.toolkit.client.operator_access import as_client_errors, operator_transport, settings_in
 from trizone.toolkit.client.router_client import RouterClient
@@ -18,6 +26,7 @@ from trizone.toolkit.client.target import SettingsFiles
 from trizone.toolkit.local.data_directory import DataDirectory, known_replicators
 
 TIMEOUT_S = 3.0
+REPAIR_S = 120.0
 COMPARE_S = 3_600.0
 
 
@@ -68,7 +77,19 @@ async def compare(target: Path | SettingsFiles, table: str) -> dict[str, Compare
     return found
 
 
-async def _call(to: ReplicatorSettings, method: str, request: StatusRequest | CompareRequest, seconds: float) -> bytes:
+async def repair(target: Path | SettingsFiles, table: str, trusted: Sequence[str]) -> RepairReply:
+    """Have a table's links refilled: the held ones of the `trusted` regions or, without those, the dissolved ones.
+
+    The first region that has the table passes the order on to the others.
+    """
+    found, known = await links(target), _replicators(target)
+    having = {region for region, reply in found.items() if reply and any(link.table == table for link in reply.links)}
+    first = next((each for each in known if each.region in having), known[0])
+    request = RepairRequest(cluster_id=first.cluster_id, table=table, trusted=trusted)
+    return RepairReply.FromString(await _call(first, "Regions/Repair", request, REPAIR_S))
+
+
+async def _call(to: ReplicatorSettings, method: str, request: Message, seconds: float) -> bytes:
     async with operator_transport(to) as transport:
         try:
             return await transport.call(to.listen, method, request.SerializeToString(), seconds)

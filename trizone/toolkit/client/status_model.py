@@ -26,6 +26,7 @@ from trizone.dynamo.access.readings import ambiguous_policies
 from trizone.dynamo.keys import AFTER_ALL_KEYS
 from trizone.dynamo.table import decode_table
 from trizone.toolkit.client.clock_status import ClockProblem, clock_problems
+from trizone.toolkit.client.link_status import TroubledLink, links_in_trouble
 from trizone.toolkit.client.node_warnings import node_warnings
 from trizone.toolkit.client.sickness_status import (
     REFUSED_REMEDY,
@@ -198,6 +199,7 @@ class Status:
     fork: str = ""
     node_warnings: tuple[str, ...] = ()
     """Duplicate names, wrong regions and misspelled zones."""
+    region_links: tuple[TroubledLink, ...] = ()
 
 
 def status_of(endpoint: str, survey: Survey, launched: Sequence[ProcessRecord] = ()) -> Status:
@@ -250,6 +252,7 @@ def status_of(endpoint: str, survey: Survey, launched: Sequence[ProcessRecord] =
         node_warnings=tuple(node_warnings(nodes, reports, region)),
         refusals=tuple(sorted(refusals)),
         catalog_problems=tuple(text for member in members.values() for text in member.catalog_problems),
+        region_links=links_in_trouble(definitions),
         slow_nodes=slow_nodes(reports.values()),
     )
 
@@ -278,10 +281,10 @@ def _replay_progress(replicas: Iterable[node_pb2.ReplicaReport]) -> str:
     return f"{left:,} log {'entry' if left == 1 else 'entries'} left to apply"
 
 
-def identity_findings(status: Status) -> Iterator[str]:
-    """Yield what adoption waits for, and the first refusals and warnings about nodes."""
+def status_findings(status: Status) -> Iterator[str]:
+    """Yield what adoption waits for, and the first refusals, warnings about nodes and links in trouble."""
     yield from status.catalog_problems
-    for texts in (status.refusals, status.node_warnings):
+    for texts in (status.refusals, status.node_warnings, [link.explanation for link in status.region_links]):
         yield from texts[:FINDINGS_NAMED]
         if len(texts) > FINDINGS_NAMED:
             yield f"trizone status --json lists {len(texts) - FINDINGS_NAMED:,} more of these."

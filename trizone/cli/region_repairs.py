@@ -1,0 +1,36 @@
+"""Runs `trizone regions trust` and `trizone regions rejoin`, which let a global table's links be refilled."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from trizone.errors import CommandError
+from trizone.toolkit.client.cluster_client import ClusterClient
+from trizone.toolkit.terminal.text import printable
+
+
+def trust(client: ClusterClient, table: str, regions: Sequence[str]) -> None:
+    """Release the table's held links that end in one of these regions. Raises CommandError, ClientError."""
+    if not _repair(client, table, regions):
+        where = " or ".join(dict.fromkeys(regions))
+        raise CommandError(f"Table {table} has no held link to {where}, so nothing was changed.", code=1)
+    print(f"A region that loses items saves them first, in a table named {table}.removed-DATE-TIME.")
+
+
+def rejoin(client: ClusterClient, table: str) -> None:
+    """Make the regions of a dissolved table replicas again. Raises CommandError, ClientError."""
+    if not _repair(client, table, ()):
+        print(f"All regions that have table {table} are replicas already, so nothing was changed.")
+
+
+def _repair(client: ClusterClient, table: str, trusted: Sequence[str]) -> bool:
+    """Give the order, print the links that it has changed, and return whether there are any."""
+    reply = client.repair_links(table, trusted)
+    for link in reply.links:
+        print(printable(f"The link between {link} is being refilled."))
+    if reply.errors:
+        advice = " Repeat the command for the remaining links." if reply.links else ""
+        raise CommandError(printable(". ".join(reply.errors)) + f".{advice}", code=1)
+    if reply.links:
+        print("trizone regions status shows ACTIVE when that is done.")
+    return bool(reply.links)
