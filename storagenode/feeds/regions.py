@@ -32,6 +32,7 @@ from trizone.storagenode.state.attestations import load_attestations
 from trizone.storagenode.state.changes import regional_reads as reads
 from trizone.storagenode.state.changes.readers import REGION, region_reader
 from trizone.storagenode.state.commands.regions import encode_clock, encode_tombstones
+from trizone.storagenode.state.received import encode_horizon, load_horizon
 from trizone.storagenode.state.terms import encode_term
 
 CHECKPOINT_SECONDS: Final = 0.5
@@ -60,7 +61,7 @@ class Regions:
 
     def handle(self, hosted: HostedReplica, request: storage_pb2.Request, responder: Responder) -> None:
         """Answer a replicator's request, under the leader's lease. Raises CorruptItem."""
-        if not hosted.serving or not hosted.replica.may_read(self._clock.boottime()):
+        if not hosted.serving or not hosted.may_read():
             responder.refuse(hosted.not_serving())
             return
         kind = request.WhichOneof("operation")
@@ -142,7 +143,7 @@ class Regions:
             reply.term = roll_call.term
             reply.attestations.extend(roll_call.attestations(end or partition.applied.position))
             for each in reply.attestations:
-                each.floor = partition.items.clock.history.floor
+                each.floor, each.horizon = partition.items.clock.history.floor, load_horizon(hosted.store)
         if request.testifies:
             numbers = numbers_of(table, region_of(table, request.number))
             reply.testimony.low, reply.testimony.high = hosted.keys.low, hosted.keys.high
@@ -170,5 +171,7 @@ class Regions:
                 clock.has_stamps_ahead or self._topology().required_level >= Feature.AGREED_TIME
             ):
                 hosted.payloads.append(clock.raise_floor(highest))
+            if request.is_horizon and request.stamp > load_horizon(hosted.store):
+                hosted.payloads.append(encode_horizon(request.stamp))
             hosted.propose(encode_tombstones(found))
         return storage_pb2.WriteReply(dropped=len(found), more=bool(led.tombstones_through))

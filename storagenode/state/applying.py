@@ -26,7 +26,7 @@ from trizone.dynamo.change import encode_change, encode_touch
 from trizone.dynamo.codec import stamp_milliseconds
 from trizone.dynamo.regions import is_global
 from trizone.dynamo.table import Table, decode_table
-from trizone.replication.messages import FIRST_OF_EPOCH, NORMAL, Entry
+from trizone.replication.messages import NORMAL, Entry
 from trizone.storagenode.state import expiry as expiries
 from trizone.storagenode.state.attestations import save_attestations
 from trizone.storagenode.state.blocks import save_fence
@@ -60,6 +60,7 @@ from trizone.storagenode.state.expiry import Expiry, ExpiryCommand
 from trizone.storagenode.state.index_rows import add_rows
 from trizone.storagenode.state.indexes import LocalIndexes, local_indexes_of
 from trizone.storagenode.state.lineage import Lineage, SealCommand, apply_seal
+from trizone.storagenode.state.received import HorizonCommand, raise_horizon
 from trizone.storagenode.state.regional import save_taken
 from trizone.storagenode.state.terms import TermCommand, begin_term, end_term, seal_terms
 from trizone.storagenode.state.transactions.marks import Marks, MarkUpdates
@@ -139,7 +140,7 @@ class WriteBatchBuilder:
             if takes_effect and (operation_id := self._add_command(command, position)):
                 self.ids.append(operation_id)
                 self._positions.append(position)
-        elif entry.kind == FIRST_OF_EPOCH and self._is_global:
+        elif self._is_global and entry.epoch != (self._last_entry or self.batch.applied).epoch:
             end_term(entry.position - 1, self._store, self.batch)
         self._last_entry = entry
 
@@ -190,7 +191,14 @@ class WriteBatchBuilder:
                 if self.expiry is not None:
                     self.expiry = self.expiry.apply(command, self.batch, self._current_item)
                 return 0
-            case RegionalCommand() | TombstonesCommand() | ClockCommand() | CutOffCommand() | TermCommand():
+            case (
+                RegionalCommand()
+                | TombstonesCommand()
+                | ClockCommand()
+                | CutOffCommand()
+                | TermCommand()
+                | HorizonCommand()
+            ):
                 self._add_region_command(command, position)
                 return 0
             case RewindCommand() | FloorCommand():
@@ -250,7 +258,9 @@ class WriteBatchBuilder:
                 self._finish_attempts(attempts, command.stamp, position, commit=command.commit)
 
     def _add_region_command(
-        self, command: RegionalCommand | TombstonesCommand | ClockCommand | CutOffCommand | TermCommand, position: int
+        self,
+        command: RegionalCommand | TombstonesCommand | ClockCommand | CutOffCommand | TermCommand | HorizonCommand,
+        position: int,
     ) -> None:
         match command:
             case RegionalCommand():
@@ -262,8 +272,11 @@ class WriteBatchBuilder:
                     save_taken(self.batch, command.source, command.position)
                 if command.attested is not None:
                     save_attestations(command.attested, self._store, self.batch)
+                    raise_horizon(command.attested.horizon, self._store, self.batch)
                     if command.attested.floor > self.history.floor:
                         self._add_clock_command(FloorCommand(command.attested.floor), position)
+            case HorizonCommand():
+                raise_horizon(command.stamp, self._store, self.batch)
             case TermCommand():
                 begin_term(command, self._store, self.batch)
             case TombstonesCommand():

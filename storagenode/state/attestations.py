@@ -35,7 +35,8 @@ def attested_by(write: storage_pb2.RegionalWrite, taken: int) -> Attested | None
     for each in write.attestations:
         delivered = min(each.delivered, taken) if write.position else each.delivered
         found.append(Attestation(each.partition, each.low, each.high, each.term, each.position, delivered))
-    return Attested(write.number, found, max(each.floor for each in write.attestations))
+    floor = max(each.floor for each in write.attestations)
+    return Attested(write.number, found, floor, max(each.horizon for each in write.attestations))
 
 
 def save_attestations(attested: Attested, store: StoreRows, batch: WriteBatch) -> None:

@@ -33,6 +33,7 @@ from trizone.storagenode.state.attestations import attested_by
 from trizone.storagenode.state.commands.regions import RegionalRow, SourcePartition, encode_regional
 from trizone.storagenode.state.in_flight import InFlight
 from trizone.storagenode.state.items import Items
+from trizone.storagenode.state.received import load_horizon
 from trizone.storagenode.state.region_roll_call import RegionRollCall
 from trizone.storagenode.state.writes.decisions import Answer, Propose
 from trizone.storagenode.state.writes.evaluation import Changed
@@ -150,6 +151,8 @@ class Regional:
             below_floor=outcome.below_floor,
             locked=outcome.locked,
         )
+        if outcome.below_floor:
+            reply.horizon = load_horizon(self._store)
         if write.number and write.position:
             reply.attestations.extend(self._roll_call.attestations(max(position, self._store.applied().position)))
         return reply

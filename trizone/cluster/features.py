@@ -152,8 +152,9 @@ class Feature(IntEnum):
     ignore an older replicator's writes. This concerns one region alone, so it begins with the required level."""
 
     HEALING_LINKS = 41
-    """Regions attest each other's positions and refill their links: TERM entries, attestations in REGIONAL entries, and
-    `link` in a table's replicas. A region begins with its required level, and a link once both its regions have it."""
+    """Regions attest each other's positions and refill their links: TERM and HORIZON entries, attestations in
+    REGIONAL entries, and `link` in a table's replicas. A region begins with its required level, and a link once both
+    its regions have it."""
 
 
 SUPPORTED_LEVEL = int(max(Feature))

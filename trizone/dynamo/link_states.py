@@ -60,9 +60,10 @@ def broken(link: LinkRecord, since_ms: int) -> LinkRecord:
     return replace(link, state="BROKEN", since_ms=link.since_ms or since_ms, trusted=())
 
 
-def without_tombstones(link: LinkRecord, now_ms: int) -> LinkRecord:
+def without_tombstones(link: LinkRecord, now_ms: int, rest_ms: int = 0) -> LinkRecord:
     """Return the record of a link for which no more tombstones are kept."""
-    return replace(broken(link, now_ms), lacks_tombstones=True)
+    rests_until_ms = now_ms + rest_ms if rest_ms else link.rests_until_ms
+    return replace(broken(link, now_ms), lacks_tombstones=True, rests_until_ms=rests_until_ms)
 
 
 def reopened(link: LinkRecord, now_ms: int) -> LinkRecord:

@@ -160,6 +160,8 @@ class LinkRecord(Base, frozen=True):
     undecided: int = 0
     lacks_tombstones: bool = False
     """Whether this region deletes tombstones without waiting for the other, or has done so since then."""
+    rests_until_ms: int = 0
+    """A broken link is not refilled before this time, so that its tombstones can go first."""
     intact_number: int = 0
     """The other region's origin number when the link was last intact; 0 if it still has that number."""
     owed_comparisons: int = 0

@@ -143,11 +143,12 @@ class RegionApplier:
         if request.mode == _Mend.REMOVE:
             await self._save(table, entry, rows)
             rows = tombstones_for(rows)
-        checks_floor = request.mode in (_Mend.SKIP, _Mend.JUDGE)
+        # An older release knows no mode, and compares whatever state the link is in.
+        checks_floor = request.mode != _Mend.COPY or entry.link.state != "INTACT"
         doubted = await self._write(table, entry, rows, request.read_ms, reply, checks_floor=checks_floor)
         kept = []
-        for row in doubted:
-            match judge(row, table, entry) if request.mode == _Mend.JUDGE else MissingRow.UNDECIDED:
+        for row, horizon in doubted:
+            match judge(row, table, entry, horizon) if request.mode == _Mend.JUDGE else MissingRow.UNDECIDED:
                 case MissingRow.KEPT:
                     kept.append(row)
                 case MissingRow.DELETED:
@@ -166,9 +167,10 @@ class RegionApplier:
         reply: regions_pb2.MendReply,
         *,
         checks_floor: bool,
-    ) -> _Rows:
-        """Write those of a comparison's rows that win, and count them in `reply`. Return those below the floor.
+    ) -> list[tuple[storage_pb2.RegionalRow, int]]:
+        """Write those of a comparison's rows that win, and count them in `reply`.
 
+        Returns the rows below their partition's floor, each with its horizon.
         `read_ms` is when the rows were read. Storage nodes refuse old reads, which could bring a deleted item back.
         """
         number = checked_number(self._catalog.topology, entry)
@@ -178,14 +180,14 @@ class RegionApplier:
         ]
         if not writes:
             return []
-        below_floor: set[bytes] = set()
+        horizons: dict[bytes, int] = {}
         for result in await self._requests.call_all([Call(table, write.rows[0].key, write) for write in writes]):
             written = succeeded(result).write
             reply.won += written.won
             reply.lost += written.lost
             reply.locked.extend(written.locked)
-            below_floor.update(written.below_floor)
-        return [row for row in rows if row.key in below_floor]
+            horizons |= dict.fromkeys(written.below_floor, written.horizon)
+        return [(row, horizons[row.key]) for row in rows if row.key in horizons]
 
 
 def tombstones_for(rows: _Rows) -> _Rows:

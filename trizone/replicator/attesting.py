@@ -146,6 +146,11 @@ class Attester:
         await self.keep(table, entry, without_floors(theirs))
         return ours, theirs
 
+    async def hand_over_floors(self, table: Table, entry: RegionReplica) -> None:
+        """Let a new replica, which has all of this region's rows now, take over the floors and horizons."""
+        if self.heals(entry.region):
+            await self.send(table, entry, await self._present(table, entry))
+
     async def _present(self, table: Table, entry: RegionReplica) -> Attestations:
         states = await self._states(table, entry, ALL_KEYS, testifies=False)
         if not all(state.HasField("term") for state in states):
@@ -164,10 +169,10 @@ class Attester:
 
 
 def without_floors(attestations: Attestations) -> list[storage_pb2.Attestation]:
-    """Return copies that do not raise their keeper's floor."""
+    """Return copies that do not raise their keeper's floor and horizon."""
     copies = [storage_pb2.Attestation.FromString(each.SerializeToString()) for each in attestations]
     for each in copies:
-        each.floor = 0
+        each.floor = each.horizon = 0
     return copies
 
 

@@ -28,6 +28,7 @@ from contextlib import suppress
 from typing import Final, NamedTuple, Protocol
 
 from trizone.cluster.catalog.topology import Topology
+from trizone.cluster.features import Feature
 from trizone.cluster.requests.call import Call
 from trizone.cluster.runtime.clock import Clock, may_delete_by_age
 from trizone.cluster.wire import regions_pb2, storage_pb2
@@ -38,6 +39,7 @@ from trizone.dynamo.regions import is_global, receiving_regions
 from trizone.dynamo.table import RegionReplica, Table
 from trizone.replicator.naming import NotInRegionError, checked_number, name_for, named_link
 from trizone.replicator.peers import PeerError, PeerRegions
+from trizone.replicator.rejoining import SEPARATED
 from trizone.replicator.tombstone_bound import TombstoneBound
 
 ROUND_INTERVAL_MAX_S: Final = 30.0
@@ -160,7 +162,7 @@ class Horizon:
         if not before.has_tombstones:
             self._bound.forget(table.id)
             return
-        horizon = await self._bounded_horizon(table, settle_ms)
+        horizon, covers_all = await self._bounded_horizon(table, settle_ms)
         horizons = self._horizons.setdefault(table.id, deque())
         horizons.append(_Recorded(now, horizon, before.positions))
         # Take the highest horizon that has waited out the retention. If there is none, the stamp 0 deletes nothing.
@@ -169,7 +171,7 @@ class Horizon:
             due = max(horizons.popleft(), due, key=lambda each: each.stamp)
         if stamp := min(due.stamp, horizon):  # the new horizon may be lower, if a clock was set back
             orphans = not receiving_regions(table) or self._has_compared_equal(table)
-            await self._drop_tombstones(table, stamp, due.positions, orphans=orphans)
+            await self._drop_tombstones(table, stamp, due.positions, orphans=orphans, covers_all=covers_all)
 
     async def delivered(self, table: Table) -> int:
         """Return a recent stamp up to which every region has every write, or 0 if there is none. Raises ApiError.
@@ -181,17 +183,20 @@ class Horizon:
         await asyncio.sleep(SETTLE_DELAY_S)
         return _lowest(await self._settled_everywhere(table, settle_ms), settle_ms)
 
-    async def _bounded_horizon(self, table: Table, settle_ms: int) -> int:
-        """Return the horizon of all links, or of fewer if the tombstones have outgrown their bound."""
+    async def _bounded_horizon(self, table: Table, settle_ms: int) -> tuple[int, bool]:
+        """Return the horizon, and whether it covers every region that may have the table.
+
+        It leaves links out if the tombstones have outgrown their bound.
+        """
         stamps = await self._settled_everywhere(table, settle_ms)
         horizon = _lowest(stamps, settle_ms)
         silent = [sender for (sender, _), stamp in stamps.items() if stamp is None]
         others = receiving_regions(table)
         given_up = {each.region for each in others if each.link.lacks_tombstones and is_paused(each.link)}
         if not await self._bound.is_exceeded(table, horizon, silent) and not given_up:
-            return horizon
+            return horizon, not any(each.state in SEPARATED for each in table.replicas)
         own = {link: stamp for link, stamp in stamps.items() if self._region in link and given_up.isdisjoint(link)}
-        return _lowest(own, settle_ms)
+        return _lowest(own, settle_ms), False
 
     async def _settled_everywhere(self, table: Table, settle_ms: int) -> _Stamps:
         """Ask this region and all others for their settled stamps."""
@@ -231,13 +236,18 @@ class Horizon:
             stamps |= {(replica.region, each.region): each.stamp for each in reply.settled}
         return stamps
 
-    async def _drop_tombstones(self, table: Table, stamp: int, positions: dict[int, int], *, orphans: bool) -> None:
+    async def _drop_tombstones(
+        self, table: Table, stamp: int, positions: dict[int, int], *, orphans: bool, covers_all: bool = False
+    ) -> None:
         """Delete the tombstones up to `stamp` and `positions`; with `orphans`, also those of removed regions."""
+        is_horizon = covers_all and self._catalog.topology.required_level >= Feature.HEALING_LINKS
         for partition in self._catalog.topology.partitions_of(table.id):
             if partition.id not in positions:  # the child of a later split waits for a later horizon
                 continue
             for _ in range(SLICES_MAX):
-                drop = storage_pb2.DropTombstones(stamp=stamp, orphans=orphans, position=positions[partition.id])
+                drop = storage_pb2.DropTombstones(
+                    stamp=stamp, orphans=orphans, position=positions[partition.id], is_horizon=is_horizon
+                )
                 reply = await self._requests.call(Call.to(partition, table, drop))
                 if not reply.write.more:
                     break

@@ -263,13 +263,13 @@ class Link:
             self._confirmed_position = self._delivered_position
 
     async def _announce(self, table: Table, entry: RegionReplica, partition: Partition) -> None:
-        """Tell the region once that it has everything up to the cursor. A new replica also takes over the floor."""
+        """Tell the region once that it has everything up to the cursor."""
         if self._has_announced or entry.link.state != "INTACT" or not self._host.attester.heals(entry.region):
             return
         state = await self._poll_backlog(table, partition)
         if not state.HasField("term") or state.term != self._term:
             raise ApiError(NOT_READY, "The partition has a new leader")
-        attestations = state.attestations if entry.state == "FILLING" else without_floors(state.attestations)
+        attestations = without_floors(state.attestations)
         _mark_delivered(attestations, state.cursor)
         await self._host.attester.send(table, entry, attestations)
         self._has_announced = True

@@ -74,6 +74,7 @@ class RegionMembership:
 
     - `count_items(table)` returns the number of items in this region.
     - `is_filled(table, entry)` says whether the backfill of the entry's region is complete.
+    - `finish_fill(table, entry)` is called then, before the entry becomes ACTIVE.
     - `bootstrap` creates and cleans up the journals of tables with strong consistency.
     """
 
@@ -86,6 +87,7 @@ class RegionMembership:
         *,
         count_items: Callable[[Table], Awaitable[int]],
         is_filled: Callable[[Table, RegionReplica], bool],
+        finish_fill: Callable[[Table, RegionReplica], Awaitable[None]],
         bootstrap: JournalBootstrap,
     ) -> None:
         self._bootstrap = bootstrap
@@ -96,6 +98,7 @@ class RegionMembership:
         self._time = RunningTime(clock, REMOVAL_TIMEOUT_S / 2)  # does not count this process's own stalls
         self._count_items = count_items
         self._is_filled = is_filled
+        self._finish_fill = finish_fill
         self.remote_tables: dict[str, Mapping[str, Table]] = {}
         """The tables of each region whose last exchange succeeded, by name."""
         self._heard_from: set[str] = set()
@@ -304,6 +307,7 @@ class RegionMembership:
             case "CREATING" if entry.by == self._region and remote_tables is not None:
                 await self._request_join(table, entry)
             case "FILLING" if has_joined and entry.link.state == "INTACT" and self._is_filled(table, entry):
+                await self._finish_fill(table, entry)
                 await self._set_state(table, entry, "ACTIVE")
             case "FILLING" | "ACTIVE" if remote_tables is not None:
                 await self._cut_off_if_lost(table, entry, is_missing=remote is None)

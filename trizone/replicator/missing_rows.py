@@ -9,6 +9,7 @@ from __future__ import annotations
 from enum import Enum, auto
 
 from trizone.cluster.wire.storage_pb2 import RegionalRow
+from trizone.dynamo.codec import stamp_milliseconds
 from trizone.dynamo.regions import replica_of
 from trizone.dynamo.table import RegionReplica, Table
 
@@ -21,21 +22,25 @@ class MissingRow(Enum):
     UNDECIDED = auto()
 
 
-def judge(row: RegionalRow, table: Table, holder: RegionReplica) -> MissingRow:
-    """Decide about a row of the region `holder`. `table` is that of this region, which lacks the item."""
-    if table.region not in holder.link.went_back and _was_received(row, table):
+def judge(row: RegionalRow, table: Table, holder: RegionReplica, horizon: int) -> MissingRow:
+    """Decide about a row of the region `holder`. `table` is that of this region, which lacks the item.
+
+    The item's partition here has received all replicas' writes up to the stamp `horizon`.
+    """
+    if table.region not in holder.link.went_back and _was_received(row, table, horizon):
         return MissingRow.DELETED
     if holder.region in holder.link.trusted:
         return MissingRow.KEPT
     return MissingRow.DELETED if table.region in holder.link.trusted else MissingRow.UNDECIDED
 
 
-def _was_received(row: RegionalRow, table: Table) -> bool:
+def _was_received(row: RegionalRow, table: Table, horizon: int) -> bool:
     """Return whether this region provably had this version of the item, or a later one."""
-    if row.region == table.region:
-        return True
+    if row.region == table.region:  # an earlier replica in this region may have written it
+        own = replica_of(table, table.region)
+        if own is None or own.by == own.region or stamp_milliseconds(row.stamp) > own.since:
+            return True
     if row.receipt != RegionalRow.UNKNOWN:
         return row.receipt == RegionalRow.RECEIVED
-    # A tombstone is normally deleted only after all writes up to its stamp have arrived.
     writer = replica_of(table, row.region)
-    return writer is not None and writer.state != "CUT_OFF" and not writer.link.lacks_tombstones
+    return writer is not None and writer.state == "ACTIVE" and row.stamp <= horizon

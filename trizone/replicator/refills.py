@@ -133,7 +133,7 @@ class Refills:
     ) -> Callable[[_Job, Table, RegionReplica], Awaitable[None]] | None:
         """Return the method that does this region's next work on a link, if there is any."""
         match entry.link.state:
-            case "BROKEN":
+            case "BROKEN" if entry.link.rests_until_ms <= entry_time_ms(self._clock):
                 return self._reopen
             case "REFILLING" | "HELD" if link_states.drives(table, entry):
                 return self._refill
@@ -181,7 +181,7 @@ class Refills:
             await self._reopen(job, table, entry)
         else:
             await self._attester.send(table, entry, ours)
-            await self._attester.keep(table, entry, theirs)
+            await self._attester.keep(self._newest(table), entry, theirs)
             await self._change(table, entry, partial(link_states.with_result, undecided=0))
 
     async def _pass_on(self, _job: _Job, table: Table, entry: RegionReplica) -> None:
@@ -196,8 +196,12 @@ class Refills:
         result = await self._comparer.compare(table, entry.region, purpose)
         if result.error:
             raise PeerError(result.error)
-        await self._attester.exchange(self._catalog.topology.live_table(table.id) or table, entry)
+        await self._attester.exchange(self._newest(table), entry)
         return result
+
+    def _newest(self, table: Table) -> Table:
+        """Return the table's present definition. Its schema may have changed during a comparison."""
+        return self._catalog.topology.live_table(table.id) or table
 
     async def _set_link(self, table: Table, entry: RegionReplica, change: Callable[[LinkRecord], LinkRecord]) -> None:
         await self._change(table, entry, lambda newest, known: link_states.with_link(newest, known, change(known.link)))

@@ -107,6 +107,7 @@ class Replicator:
         self._comparisons: dict[tuple[int, str], _LastComparison] = {}  # by table id and region
         context = JournalContext(settings, self.catalog, self.requests, clock, random)
         self.journals = JournalHost(context, transport, self.peers)
+        self.attester = Attester(self.region, self.requests, self.peers, random, self._level_of)
         self.membership = RegionMembership(
             self.region,
             self.catalog,
@@ -114,6 +115,7 @@ class Replicator:
             clock,
             count_items=self._count_items,
             is_filled=self._is_filled,
+            finish_fill=self.attester.hand_over_floors,
             bootstrap=JournalBootstrap(context, self.peers),
         )
         self.horizon = Horizon(
@@ -128,7 +130,6 @@ class Replicator:
                 self.catalog, self.requests, clock, settings.tombstone_seconds, settings.tombstone_bytes_max
             ),
         )
-        self.attester = Attester(self.region, self.requests, self.peers, random, self.membership.level_of)
         self.large_requests: defaultdict[str, asyncio.Semaphore] = defaultdict(
             partial(asyncio.Semaphore, LARGE_REQUESTS_MAX)
         )
@@ -203,6 +204,9 @@ class Replicator:
             self._links[key] = (link, self._tasks.restarting("region_link", link.run))
 
     # --- callbacks for components ---
+
+    def _level_of(self, region: str) -> int | None:
+        return self.membership.level_of(region)
 
     def _links_of(self, table: Table, replica: RegionReplica) -> list[Link]:
         """Return the table's links to a replica. Its number excludes the region's earlier ones."""

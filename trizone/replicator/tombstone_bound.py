@@ -10,6 +10,7 @@ from __future__ import annotations
 import logging
 from collections.abc import Collection
 from dataclasses import dataclass, field
+from functools import partial
 from typing import Final
 
 from trizone.cluster.features import Feature
@@ -24,7 +25,7 @@ from trizone.replicator.entry_times import entry_time_ms
 from trizone.replicator.naming import PartitionCaller, succeeded
 
 PATIENCE_MIN_S: Final = 10.0
-"""A region is absent once it has not answered for `tombstone_seconds`, and at least this long."""
+"""A region is absent once it has not answered, or taken no change, for `tombstone_seconds`, and at least this long."""
 REST_FACTOR: Final = 20
 """Measuring reads the tombstones, and so rests this many times as long as it took."""
 
@@ -38,6 +39,7 @@ class _Progress:
     rose_at: float
     horizon: int = 0
     silent_since: dict[str, float] = field(default_factory=dict)
+    oldest_changes: dict[str, tuple[int, float]] = field(default_factory=dict)  # its time, and when it was first seen
     measure_at: float = 0.0
     is_exceeded: bool = False
 
@@ -77,11 +79,28 @@ class TombstoneBound:
             for entry in receiving_regions(table) if has_too_many else ():
                 is_silent = now - progress.silent_since.get(entry.region, now) >= self._patience_s
                 if is_silent or entry.link.state in ("BROKEN", "HELD"):
-                    await change_link(self._catalog, table, entry, self._given_up)
+                    await change_link(self._catalog, table, entry, partial(self._given_up, 0))
+                elif await self._takes_nothing(table, entry, progress):
+                    # It answers, so its link would be refilled before any tombstone has gone.
+                    await change_link(
+                        self._catalog, table, entry, partial(self._given_up, int(2000 * self._patience_s))
+                    )
         return progress.is_exceeded
 
-    def _given_up(self, table: Table, entry: RegionReplica) -> Table:
-        link = without_tombstones(entry.link, entry_time_ms(self._clock))
+    async def _takes_nothing(self, table: Table, entry: RegionReplica, progress: _Progress) -> bool:
+        """Return whether a region's oldest waiting change has long been the same, as when its disks are full."""
+        read = storage_pb2.ReadRegion(number=entry.number)
+        calls = [Call.to(partition, table, read) for partition in self._requests.topology.partitions_of(table.id)]
+        times = [succeeded(result).region.waiting_since_ms for result in await self._requests.call_all(calls)]
+        oldest_ms, now = min(filter(None, times), default=0), self._clock.boottime()
+        last_ms, seen_at = progress.oldest_changes.get(entry.region, (0, now))
+        if oldest_ms and oldest_ms == last_ms:
+            return now - seen_at >= self._patience_s
+        progress.oldest_changes[entry.region] = oldest_ms, now
+        return False
+
+    def _given_up(self, rest_ms: int, table: Table, entry: RegionReplica) -> Table:
+        link = without_tombstones(entry.link, entry_time_ms(self._clock), rest_ms)
         if link != entry.link:
             _log.warning("table %s has passed tombstone_bytes_max, and keeps none for %s", table.name, entry.region)
         return with_link(table, entry, link)

@@ -20,7 +20,7 @@ Layout, little endian and with sizes in bytes, after one byte of format version 
 * REWIND, FLOOR: see `clock_history`.
 * FORGET: see `forgetting`.
 * REGIONAL, TOMBSTONES, CLOCK, CUT_OFF: see `regions`.
-* TERM: see `terms`.
+* TERM, HORIZON: see `terms` and `received`.
 
 An encrypted table wraps them: see `encrypted`.
 
@@ -35,7 +35,7 @@ from typing import TypeAlias
 
 import msgspec
 
-from trizone.storagenode.state import clock_history, expiry, lineage, terms
+from trizone.storagenode.state import clock_history, expiry, lineage, received, terms
 from trizone.storagenode.state.changes import stream_shards
 from trizone.storagenode.state.commands import blocks, forgetting, indexes, transactions
 from trizone.storagenode.state.commands import regions as regional
@@ -90,6 +90,7 @@ Command: TypeAlias = (
     | regional.ClockCommand
     | regional.CutOffCommand
     | terms.TermCommand
+    | received.HorizonCommand
     | lineage.SealCommand
     | clock_history.RewindCommand
     | clock_history.FloorCommand
@@ -131,6 +132,7 @@ _DECODERS: dict[bytes, Callable[[bytes], Command]] = {
     bytes((FORMAT_VERSION, regional.CLOCK)): regional.decode_clock,
     bytes((FORMAT_VERSION, regional.CUT_OFF)): regional.decode_cut_off,
     bytes((FORMAT_VERSION, terms.TERM)): terms.decode_term,
+    bytes((FORMAT_VERSION, received.HORIZON)): received.decode_horizon,
     bytes((FORMAT_VERSION, lineage.SEAL)): lineage.decode_seal,
     bytes((FORMAT_VERSION, clock_history.REWIND)): clock_history.decode_rewind,
     bytes((FORMAT_VERSION, clock_history.FLOOR)): clock_history.decode_floor,

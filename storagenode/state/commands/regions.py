@@ -70,11 +70,12 @@ class Attestation(NamedTuple):
 
 
 class Attested(NamedTuple):
-    """Attestations about the region with this number, and the stamp of deleted tombstones to take over from it."""
+    """Attestations about the region with this number, and the floor and horizon to take over from it."""
 
     number: int
     attestations: list[Attestation]
     floor: int
+    horizon: int
 
 
 @dataclass(frozen=True, slots=True)

@@ -193,7 +193,7 @@ async def skip(regions: Regions, region: str, name: str) -> None:
         hosted.propose(encode_read(dict.fromkeys(numbers, hosted.replica.last_position)))
 
 
-def test_a_region_that_is_too_far_behind_is_cut_off(east: Any, west: Any, regions: Regions) -> None:
+def test_a_region_that_is_too_far_behind_is_refilled(east: Any, west: Any, regions: Regions) -> None:
     name = global_table(east, west)
     east.put_item(TableName=name, Item={"pk": {"S": "a"}})
     eventually(lambda: get(west, name, "a"), "west has it")
@@ -202,15 +202,10 @@ def test_a_region_that_is_too_far_behind_is_cut_off(east: Any, west: Any, region
     entry = replica_of(table, WEST)
     assert entry is not None
     regions.run(propose(regions, EAST, name, encode_cut_off(entry.number)))
-    eventually(lambda: replicas(east, name) == {} == replicas(west, name), "it is no replica any more")
     east.put_item(TableName=name, Item={"pk": {"S": "b"}})
     west.put_item(TableName=name, Item={"pk": {"S": "c"}})
-    assert set(scan(west, name)) == {"a", "c"}, "it keeps its table, as it is"
-    west.delete_table(TableName=name)
-    eventually(lambda: name not in west.list_tables()["TableNames"], "its table is gone")
-    east.update_table(TableName=name, ReplicaUpdates=[{"Create": {"RegionName": WEST}}])
-    eventually(lambda: replicas(east, name) == {WEST: "ACTIVE"}, "it is back")
-    eventually(lambda: set(scan(west, name)) == {"a", "b"}, "it holds the same")
+    eventually(lambda: set(scan(west, name)) == {"a", "b", "c"} == set(scan(east, name)), "both have all writes")
+    eventually(lambda: replicas(east, name) == {WEST: "ACTIVE"}, "the link is intact")
 
 
 async def propose(regions: Regions, region: str, name: str, payload: bytes) -> None:

@@ -125,6 +125,7 @@ class HealingTable:
         return any(list(hosted.store.rows(*bounds)) for hosted in replicas if hosted.owns_keys)
 
     async def forgets_tombstones(self, *regions):
+        await asyncio.sleep(0.5)  # a write is answered before it is applied
         is_done = await until(lambda: not any(map(self.has_tombstones, regions or self.names)), HEALS_S, 0.5)
         assert is_done, "tombstones stay"
 
@@ -151,7 +152,7 @@ class HealingTable:
         assert not found - set(ids), f"deleted items are back: {found - set(ids)}"
 
 
-def tell(story, *names, seed=1, replicator=(), replicated=True):
+def tell(story, *names, seed=1, nodes=(), replicator=(), replicated=True):
     """Run `story` on a replicated table, in two regions unless others are named."""
 
     async def whole(regions):
@@ -164,7 +165,7 @@ def tell(story, *names, seed=1, replicator=(), replicated=True):
             whole,
             *(names or (EAST, WEST)),
             seed=seed,
-            settings=NODES,
+            settings=NODES | dict(nodes),
             replicator=REPLICATORS | dict(replicator),
             skew=0,
         )

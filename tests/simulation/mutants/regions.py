@@ -40,8 +40,8 @@ def mutant(symptom: str, **plan: Any):
 def tombstones_go_one_way() -> Iterator[None]:
     """A tombstone goes once the others have the delete, although they may have sent what it overrules."""
 
-    async def nothing(_self: Horizon, *_: Any) -> list[int]:
-        return []
+    async def nothing(_self: Horizon, *_: Any) -> dict:
+        return {}
 
     with replaced(Horizon, "_settled_there", nothing):
         yield

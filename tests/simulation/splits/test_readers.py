@@ -13,6 +13,7 @@ from tests.support.mutants.patches import replaced
 from tests.support.mutants.registry import Mutants
 from tests.support.mutants.suites import MutantTests
 from tests.support.waiting import until
+from trizone.dynamo.link_states import troubled_links
 from trizone.storagenode.feeds import backfill, propagation
 from trizone.storagenode.feeds.parent_wait import ParentWait
 from trizone.storagenode.state.changes import regional_reads
@@ -262,15 +263,16 @@ def test_the_backfill_of_a_region_continues_in_the_children(monkeypatch):
     run_splitting(story, EAST, WEST)
 
 
-def test_a_region_is_cut_off_for_the_backlog_of_a_sealed_parent():
+def test_a_region_is_refilled_after_losing_the_backlog_of_a_sealed_parent():
     async def story(table):
         await table.create(indexed=False)
         await table.regions.replicate()
         with table.region_cut_off(WEST):
             await table.write(ITEMS)
             await table.split(*table.partitions())
-            assert await until(lambda: table.regions.states(EAST)[WEST] == "CUT_OFF", step=0.05)
-            assert await until(lambda: not table.partitions(sealed=True), step=0.05)
+            assert await until(lambda: troubled_links(table.regions.topology(EAST).table_named(TABLE)), step=0.05)
+        await table.arrived(WEST)
+        assert await until(lambda: not table.partitions(sealed=True), step=0.05)
 
     run_splitting(story, EAST, WEST, region_retention=8.0, **SOON_RETIRED)
 

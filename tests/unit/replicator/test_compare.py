@@ -20,8 +20,9 @@ from trizone.dynamo import codec
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.keys import split_hashes
 from trizone.replicator.apply import RegionApplier
-from trizone.replicator.compare import CUT, FIRST_RANGES, SMALL_ITEMS, WHOLE, Comparer, HashRange
+from trizone.replicator.compare import CUT, FIRST_RANGES, SMALL_ITEMS, Comparer
 from trizone.replicator.peers import PeerRegions
+from trizone.replicator.ranges import WHOLE, HashRange, RangeReader
 from trizone.storagenode.state.changes import regional_reads as reads
 from trizone.storagenode.state.writes.decisions import Answer, Propose
 
@@ -100,17 +101,17 @@ class OneOther:
     """The way from one region to another."""
 
     def __init__(self, to: Region) -> None:
-        self.comparer = Comparer(to.name, lambda: to.topology, to, cast(PeerRegions, None), nothing, all_delivered)
-        self.applier = RegionApplier(to.name, to, to)
+        self.reader = RangeReader(to.name, to)
+        self.applier = RegionApplier(to.name, to, to, save=None)
         self.digests = 0
 
     async def call(self, _region: str, method: str, request: Any, _kind: type[Message], _seconds: float = 0) -> Message:
         match method:
             case "Digest":
                 self.digests += len(request.ranges)
-                return await self.comparer.serve_digest(request)
+                return await self.reader.digest(request)
             case "Rows":
-                return await self.comparer.serve_rows(request)
+                return await self.reader.rows(request)
             case _:
                 return await self.applier.mend(request)
 
@@ -126,7 +127,8 @@ async def all_delivered(_table) -> int:
 async def compare(here: Region, there: Region) -> tuple[regions_pb2.Comparison, int]:
     """One comparison, and how many ranges were asked about."""
     way = OneOther(there)
-    comparer = Comparer(here.name, lambda: here.topology, here, cast(PeerRegions, way), nothing, all_delivered)
+    own = OneOther(here)
+    comparer = Comparer(own.reader, own.applier, cast(PeerRegions, way), nothing, all_delivered)
     result = await comparer.compare(here.table, there.name)
     assert not result.error
     return result, way.digests
@@ -169,7 +171,9 @@ async def test_differences_are_found_and_repaired_in_both_regions(partitions: tu
 
 async def test_a_region_that_is_no_replica_is_not_compared() -> None:
     east = Region(EAST, 1)
-    comparer = Comparer(EAST, lambda: east.topology, east, cast(PeerRegions, None), nothing, all_delivered)
+    comparer = Comparer(
+        RangeReader(EAST, east), OneOther(east).applier, cast(PeerRegions, None), nothing, all_delivered
+    )
     result = await comparer.compare(east.table, "mars-1")
     assert result.error == "Region mars-1 has no replica of the table"
 

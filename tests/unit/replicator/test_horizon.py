@@ -19,6 +19,7 @@ from trizone.dynamo.regions import made_global, receiving_regions, replica_of
 from trizone.dynamo.table import Table
 from trizone.replicator.horizon import Horizon
 from trizone.replicator.peers import PeerError, PeerRegions
+from trizone.replicator.tombstone_bound import TombstoneBound
 
 DELAY = 300.0
 TABLES = global_table(EAST, WEST, SOUTH)
@@ -41,8 +42,9 @@ class World:
         ]
         update = CatalogUpdate("c", 1, 0, 1, tables=(CatalogTable(table, 1),), partitions=tuple(places))
         self.topology = Topology().with_update(update)
+        bound = TombstoneBound(self, self, self.clock, DELAY, 1 << 30)
         self.horizon = Horizon(
-            EAST, self, self, cast(PeerRegions, _Way(self)), self.clock, DELAY, lambda _table: self.equal
+            EAST, self, self, cast(PeerRegions, _Way(self)), self.clock, DELAY, lambda _table: self.equal, bound
         )
 
     def global_tables(self) -> list[Table]:
@@ -77,6 +79,7 @@ class _Way:
 
     def __init__(self, world: World) -> None:
         self._world = world
+        self.errors = {}
 
     async def call(self, region: str, method: str, request: Any, _kind: object) -> regions_pb2.HorizonReply:
         assert method == "Horizon"

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from typing import Any, cast
 
 from tests.support.fakes.router import ManualClock
@@ -13,6 +14,7 @@ from trizone.cluster.wire import regions_pb2, storage_pb2
 from trizone.dynamo.errors import ApiError, unavailable
 from trizone.dynamo.keys import split_hashes
 from trizone.dynamo.regions import receiving_regions, replica_of
+from trizone.replicator.attesting import Attester
 from trizone.replicator.link import AHEAD, PARKED_INTERVAL_S, STANDBY_INTERVAL_S, Link, LinkKey, wanted_links
 from trizone.replicator.peers import PeerError, PeerRegions
 
@@ -54,6 +56,8 @@ class World:
         self.sent: list[regions_pb2.ApplyRequest] = []
         self.slept: list[float] = []
         self.peers = cast(PeerRegions, _Way(self))
+        self.attester = Attester(EAST, self, self.peers, random=None, level_of=lambda _region: 0)
+        self.large_requests = {WEST: asyncio.Semaphore(1)}
         key = LinkKey(TABLE.id, 11, WEST, REPLICA.number, REPLICA.since)
         self.link = Link(key, self, self.sleep)
 

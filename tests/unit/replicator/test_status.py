@@ -77,6 +77,8 @@ def test_status_for_programs(capsys: pytest.CaptureFixture[str]) -> None:
             "conflicts": 1,
             "parked": True,
             "last_error": "a clock is wrong",
+            "link": "INTACT",
+            "explanation": "",
             "last_error_ms": 999_000,
         }
     ]

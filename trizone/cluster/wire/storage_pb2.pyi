@@ -584,7 +584,7 @@ class RegionalRow(_message.Message):
     def __init__(self, key: _Optional[bytes] = ..., body: _Optional[bytes] = ..., deleted: bool = ..., size: _Optional[int] = ..., stamp: _Optional[int] = ..., region: _Optional[str] = ..., position: _Optional[int] = ..., receipt: _Optional[_Union[RegionalRow.Receipt, str]] = ...) -> None: ...
 
 class Attestation(_message.Message):
-    __slots__ = ("partition", "low", "high", "term", "position", "delivered", "floor", "number", "is_binding")
+    __slots__ = ("partition", "low", "high", "term", "position", "delivered", "floor", "number", "is_binding", "horizon")
     PARTITION_FIELD_NUMBER: _ClassVar[int]
     LOW_FIELD_NUMBER: _ClassVar[int]
     HIGH_FIELD_NUMBER: _ClassVar[int]
@@ -594,6 +594,7 @@ class Attestation(_message.Message):
     FLOOR_FIELD_NUMBER: _ClassVar[int]
     NUMBER_FIELD_NUMBER: _ClassVar[int]
     IS_BINDING_FIELD_NUMBER: _ClassVar[int]
+    HORIZON_FIELD_NUMBER: _ClassVar[int]
     partition: int
     low: bytes
     high: bytes
@@ -603,7 +604,8 @@ class Attestation(_message.Message):
     floor: int
     number: int
     is_binding: bool
-    def __init__(self, partition: _Optional[int] = ..., low: _Optional[bytes] = ..., high: _Optional[bytes] = ..., term: _Optional[int] = ..., position: _Optional[int] = ..., delivered: _Optional[int] = ..., floor: _Optional[int] = ..., number: _Optional[int] = ..., is_binding: bool = ...) -> None: ...
+    horizon: int
+    def __init__(self, partition: _Optional[int] = ..., low: _Optional[bytes] = ..., high: _Optional[bytes] = ..., term: _Optional[int] = ..., position: _Optional[int] = ..., delivered: _Optional[int] = ..., floor: _Optional[int] = ..., number: _Optional[int] = ..., is_binding: bool = ..., horizon: _Optional[int] = ...) -> None: ...
 
 class Testimony(_message.Message):
     __slots__ = ("low", "high", "attestations")
@@ -660,14 +662,16 @@ class ReadRegion(_message.Message):
     def __init__(self, number: _Optional[int] = ..., settle_ms: _Optional[int] = ..., taken: _Optional[int] = ..., roll_call: _Optional[_Union[RegionRollCall, _Mapping]] = ..., testifies: bool = ..., expect_active: bool = ...) -> None: ...
 
 class DropTombstones(_message.Message):
-    __slots__ = ("stamp", "orphans", "position")
+    __slots__ = ("stamp", "orphans", "position", "is_horizon")
     STAMP_FIELD_NUMBER: _ClassVar[int]
     ORPHANS_FIELD_NUMBER: _ClassVar[int]
     POSITION_FIELD_NUMBER: _ClassVar[int]
+    IS_HORIZON_FIELD_NUMBER: _ClassVar[int]
     stamp: int
     orphans: bool
     position: int
-    def __init__(self, stamp: _Optional[int] = ..., orphans: bool = ..., position: _Optional[int] = ...) -> None: ...
+    is_horizon: bool
+    def __init__(self, stamp: _Optional[int] = ..., orphans: bool = ..., position: _Optional[int] = ..., is_horizon: bool = ...) -> None: ...
 
 class Digest(_message.Message):
     __slots__ = ("low", "high", "after", "tombstones", "number")
@@ -754,7 +758,7 @@ class ItemReply(_message.Message):
     def __init__(self, item: _Optional[bytes] = ..., size: _Optional[int] = ..., charged_size: _Optional[int] = ...) -> None: ...
 
 class WriteReply(_message.Message):
-    __slots__ = ("attributes", "old_size", "new_size", "local_index_units", "collection_size", "global_index_units", "vector_index_bytes", "charged_size", "taken", "won", "lost", "dropped", "more", "is_fenced", "attestations", "below_floor", "locked")
+    __slots__ = ("attributes", "old_size", "new_size", "local_index_units", "collection_size", "global_index_units", "vector_index_bytes", "charged_size", "taken", "won", "lost", "dropped", "more", "is_fenced", "attestations", "below_floor", "locked", "horizon")
     ATTRIBUTES_FIELD_NUMBER: _ClassVar[int]
     OLD_SIZE_FIELD_NUMBER: _ClassVar[int]
     NEW_SIZE_FIELD_NUMBER: _ClassVar[int]
@@ -772,6 +776,7 @@ class WriteReply(_message.Message):
     ATTESTATIONS_FIELD_NUMBER: _ClassVar[int]
     BELOW_FLOOR_FIELD_NUMBER: _ClassVar[int]
     LOCKED_FIELD_NUMBER: _ClassVar[int]
+    HORIZON_FIELD_NUMBER: _ClassVar[int]
     attributes: bytes
     old_size: int
     new_size: int
@@ -789,7 +794,8 @@ class WriteReply(_message.Message):
     attestations: _containers.RepeatedCompositeFieldContainer[Attestation]
     below_floor: _containers.RepeatedScalarFieldContainer[bytes]
     locked: _containers.RepeatedScalarFieldContainer[bytes]
-    def __init__(self, attributes: _Optional[bytes] = ..., old_size: _Optional[int] = ..., new_size: _Optional[int] = ..., local_index_units: _Optional[_Iterable[int]] = ..., collection_size: _Optional[int] = ..., global_index_units: _Optional[_Iterable[int]] = ..., vector_index_bytes: _Optional[_Iterable[int]] = ..., charged_size: _Optional[int] = ..., taken: _Optional[int] = ..., won: _Optional[int] = ..., lost: _Optional[int] = ..., dropped: _Optional[int] = ..., more: bool = ..., is_fenced: bool = ..., attestations: _Optional[_Iterable[_Union[Attestation, _Mapping]]] = ..., below_floor: _Optional[_Iterable[bytes]] = ..., locked: _Optional[_Iterable[bytes]] = ...) -> None: ...
+    horizon: int
+    def __init__(self, attributes: _Optional[bytes] = ..., old_size: _Optional[int] = ..., new_size: _Optional[int] = ..., local_index_units: _Optional[_Iterable[int]] = ..., collection_size: _Optional[int] = ..., global_index_units: _Optional[_Iterable[int]] = ..., vector_index_bytes: _Optional[_Iterable[int]] = ..., charged_size: _Optional[int] = ..., taken: _Optional[int] = ..., won: _Optional[int] = ..., lost: _Optional[int] = ..., dropped: _Optional[int] = ..., more: bool = ..., is_fenced: bool = ..., attestations: _Optional[_Iterable[_Union[Attestation, _Mapping]]] = ..., below_floor: _Optional[_Iterable[bytes]] = ..., locked: _Optional[_Iterable[bytes]] = ..., horizon: _Optional[int] = ...) -> None: ...
 
 class ChangesReply(_message.Message):
     __slots__ = ("rows", "next", "cut_off", "busy", "filled", "cursor", "more", "read_ms", "needs_roll_call", "attestations")

@@ -1,28 +1,46 @@
-"""One story for each rule by which global tables heal."""
+"""One story for each rule by which global tables heal, and the mutants that break these rules."""
 
 import asyncio
-from functools import partial
+from unittest.mock import AsyncMock, patch
 
+import pytest
 from msgspec.structs import replace
 
 from tests.simulation.harness.linked_regions import EAST, SOUTH, TABLE, WEST
 from tests.simulation.healing.world import HEALS_S, RETENTION_S, tell
+from tests.support.mutants.patches import edited, nothing_async, replaced
+from tests.support.mutants.registry import Mutants
+from tests.support.mutants.suites import MutantTests
 from tests.support.waiting import until
+from trizone.dynamo import link_states
 from trizone.dynamo.regions import next_since, replica_of, with_entry
+from trizone.replicator import apply, horizon, missing_rows
+from trizone.replicator.apply import RegionApplier
 from trizone.replicator.catalog import change_table
+from trizone.replicator.compare import Comparer
+from trizone.replicator.link import Link
+from trizone.replicator.refills import Refills
+from trizone.replicator.removed_items import RemovedItems
 from trizone.replicator.status import ReplicatorMetrics
+from trizone.replicator.tombstone_bound import TombstoneBound
+from trizone.storagenode.state.applying import WriteBatchBuilder
+from trizone.storagenode.state.region_roll_call import RegionRollCall
+from trizone.storagenode.upkeep.expiry_guard import ExpiryGuard
 
-STORIES = {}
 THREE = (EAST, WEST, SOUTH)
 SMALL_BOUND = {"tombstone_bytes_max": 1}
 
 
-def story(*regions, **options):
-    def register(function):
-        STORIES[function.__name__] = partial(tell, function, *regions, **options)
-        return function
+def story(*regions, tier=pytest.mark.slow, **options):
+    """Turn a coroutine function into a test that runs it on a replicated table."""
 
-    return register
+    def make_test(function):
+        def test(seed=1):
+            tell(function, *regions, seed=seed, **options)
+
+        return tier(test)
+
+    return make_test
 
 
 async def becomes(table, region, other, state):
@@ -49,7 +67,7 @@ async def deleted_for_good(table, region, *ids, left=()):
 
 
 @story(*THREE)
-async def an_absent_writer_leaves_the_healthy_pair_alone(table):
+async def test_an_absent_writer_leaves_the_healthy_pair_alone(table):
     await table.regions.clusters[SOUTH].replicators[0].crash()
     await table.put(SOUTH, "during")
     await asyncio.sleep(RETENTION_S + 3)
@@ -61,8 +79,8 @@ async def an_absent_writer_leaves_the_healthy_pair_alone(table):
     assert [each["ReplicaStatus"] for each in (await described(table, EAST)).values()] == ["ACTIVE"] * 2
 
 
-@story()
-async def a_gap_is_shown_and_refilled_in_both_directions(table):
+@story(tier=pytest.mark.extended)
+async def test_a_gap_is_shown_and_refilled_in_both_directions(table):
     await table.put(EAST, "a", "b")
     await table.converges_to("a", "b")
     table.cut(WEST)
@@ -83,7 +101,7 @@ async def a_gap_is_shown_and_refilled_in_both_directions(table):
 
 
 @story()
-async def a_replica_with_a_gap_can_be_removed(table):
+async def test_a_replica_with_a_gap_can_be_removed(table):
     table.cut(WEST)
     await table.put(EAST, "a")
     await becomes(table, EAST, WEST, "BROKEN")
@@ -111,7 +129,7 @@ async def beyond_the_bound(table):
 
 
 @story(replicator=SMALL_BOUND)
-async def trusting_the_region_that_has_an_item_keeps_it(table):
+async def test_trusting_the_region_that_has_an_item_keeps_it(table):
     await beyond_the_bound(table)
     assert "none of the regions" in (await table.repair(EAST, "mars")).errors[0]
     assert list((await table.repair(EAST, WEST)).links) == [f"{WEST} and {EAST}"]
@@ -119,7 +137,7 @@ async def trusting_the_region_that_has_an_item_keeps_it(table):
 
 
 @story(replicator=SMALL_BOUND)
-async def trusting_the_region_that_lacks_an_item_removes_it(table):
+async def test_trusting_the_region_that_lacks_an_item_removes_it(table):
     await beyond_the_bound(table)
     await table.repair(WEST, EAST)
     await table.converges_to("late")
@@ -127,7 +145,7 @@ async def trusting_the_region_that_lacks_an_item_removes_it(table):
 
 
 @story(*THREE)
-async def a_dissolved_table_is_named_and_rejoins(table):
+async def test_a_dissolved_table_is_named_and_rejoins(table):
     def as_a_release_did(definition):
         for region in (EAST, WEST):
             entry = replace(replica_of(definition, region), state="CUT_OFF", since=next_since(definition, 0), by=SOUTH)
@@ -150,6 +168,16 @@ async def a_dissolved_table_is_named_and_rejoins(table):
     assert not (await table.repair(WEST)).links
 
 
+@story(replicator=SMALL_BOUND, nodes={"region_retention": 1000.0})
+async def test_the_bound_holds_for_a_region_that_answers_but_takes_nothing(table):
+    await table.put(EAST, "a")
+    await table.converges_to("a")
+    with patch.object(RegionApplier, "_with_retries", AsyncMock(side_effect=lambda _work, refuse: refuse("full"))):
+        await table.delete(EAST, "a")
+        await table.forgets_tombstones(EAST)
+    await table.converges_to()
+
+
 # --- rollbacks ---
 
 
@@ -169,8 +197,8 @@ async def start_unheard(table, region):
     await table.regions.start()
 
 
-@story()
-async def a_restored_region_keeps_its_new_writes_and_revives_nothing(table):
+@story(tier=pytest.mark.extended)
+async def test_a_restored_region_keeps_its_new_writes_and_revives_nothing(table):
     copy = await copy_with_stale_items(table)
     for kept in (["first"], ["first", "second"]):
         await table.restore(WEST, copy)
@@ -180,10 +208,11 @@ async def a_restored_region_keeps_its_new_writes_and_revives_nothing(table):
         assert await table.saved(WEST) == {"from east", "from west"}, "removed items are not saved"
         await table.put(WEST, kept[-1], value="after the refill")
         await table.converges_to("between", *kept)
+        await table.forgets_tombstones()
 
 
 @story()
-async def a_restored_region_is_noticed_after_it_has_passed_its_lost_positions(table):
+async def test_a_restored_region_is_noticed_after_it_has_passed_its_lost_positions(table):
     copy = table.copy(WEST)
     await table.put(WEST, "lost")
     assert await table.arrives(EAST, "lost")
@@ -197,7 +226,19 @@ async def a_restored_region_is_noticed_after_it_has_passed_its_lost_positions(ta
 
 
 @story()
-async def a_restored_region_that_only_received_is_noticed(table):
+async def test_a_restored_region_that_lost_many_positions_is_heard_again(table):
+    copy = table.copy(WEST)
+    await table.put(WEST, *["lost"] * 50)
+    await table.converges_to("lost")
+    await table.restore(WEST, copy)
+    await table.mend()
+    await table.converges_to("lost")
+    await table.put(WEST, "new")
+    await table.converges_to("lost", "new")
+
+
+@story()
+async def test_a_restored_region_that_only_received_is_noticed(table):
     copy = table.copy(WEST)
     await table.put(EAST, "acknowledged")
     await table.converges_to("acknowledged")
@@ -209,7 +250,7 @@ async def a_restored_region_that_only_received_is_noticed(table):
 
 
 @story()
-async def restarts_and_splits_are_no_rollback(table):
+async def test_restarts_and_splits_are_no_rollback(table):
     ids = [f"item-{number}" for number in range(12)]
     for region in (EAST, WEST):
         await table.put(region, *ids)
@@ -224,21 +265,42 @@ async def restarts_and_splits_are_no_rollback(table):
 
 
 @story()
-async def each_region_goes_back_in_turn(table):
-    """WEST never sees the item or its tombstone again, and must still know that it was deleted."""
+async def test_the_operator_decides_if_both_went_back(table):
+    """WEST never sees the item or its tombstone again, and must still not take it for a new one."""
     west = table.copy(WEST)
     await table.put(EAST, "deleted")
     await table.converges_to("deleted")
     east = table.copy(EAST)
     await deleted_for_good(table, EAST, "deleted")
-    for region, copy in ((WEST, west), (EAST, east)):
-        await table.restore(region, copy)
-        await table.mend()
-        await table.converges_to()
+    await table.restore(WEST, west)
+    await table.mend()
+    await table.converges_to()
+    await table.restore(EAST, east)
+    await table.mend()
+    await becomes(table, EAST, WEST, "HELD")
+    assert table.link(EAST, WEST).went_back == (WEST, EAST)
+    await table.repair(EAST, WEST)
+    await table.converges_to()
+
+
+@story(*THREE, replicated=False)
+async def test_a_replica_that_was_added_after_a_delete_does_not_revive_the_item(table):
+    await table.regions.update_replica(EAST, "Create", WEST)
+    await table.put(EAST, "deleted")
+    assert await table.arrives(WEST, "deleted")
+    copy = table.copy(WEST)
+    await table.delete(EAST, "deleted")
+    await table.forgets_tombstones(EAST, WEST)
+    await table.regions.update_replica(EAST, "Create", SOUTH)
+    assert await until(lambda: all(table.regions.states(each) == dict.fromkeys(THREE, "ACTIVE") for each in THREE))
+    await table.restore(WEST, copy)
+    await table.mend()
+    assert await until(lambda: SOUTH in table.regions.states(WEST))
+    await table.converges_to()
 
 
 @story(*THREE)
-async def a_lost_write_that_one_region_has_reaches_the_third(table):
+async def test_a_lost_write_that_one_region_has_reaches_the_third(table):
     """SOUTH has seen nothing of what WEST has lost, so their link is not refilled."""
     copy = table.copy(WEST)
     table.cut(WEST, SOUTH)
@@ -250,7 +312,7 @@ async def a_lost_write_that_one_region_has_reaches_the_third(table):
 
 
 @story()
-async def a_restored_region_does_not_expire_what_was_renewed(table):
+async def test_a_restored_region_does_not_expire_what_was_renewed(table):
     await table.put(EAST, "session", lives_s=4)
     await table.converges_to("session")
     copy = table.copy(WEST)
@@ -266,7 +328,7 @@ async def a_restored_region_does_not_expire_what_was_renewed(table):
 
 
 @story()
-async def a_region_whose_clock_went_back_with_it_loses_no_write(table):
+async def test_a_region_whose_clock_went_back_with_it_loses_no_write(table):
     copy = await copy_with_stale_items(table)
     await table.restore(WEST, copy)
     for member in table.regions.clusters[WEST].members:
@@ -277,3 +339,89 @@ async def a_region_whose_clock_went_back_with_it_loses_no_write(table):
     await becomes(table, EAST, WEST, "HELD")
     await table.repair(EAST, WEST)
     await table.converges_to("between", "dated too early")
+
+
+# --- mutants ---
+
+MUTANTS = Mutants(lambda seed, test: test(seed=seed), seeds=range(1, 3))
+APART, LOST, BACK = "do not converge", "writes are lost", "deleted items are back"
+RESTORED = test_a_restored_region_keeps_its_new_writes_and_revives_nothing
+GAP = test_a_gap_is_shown_and_refilled_in_both_directions
+BOUND = test_trusting_the_region_that_has_an_item_keeps_it
+
+MUTANTS.add("leave a gap", GAP, APART, replaced(Refills, "_reopen", nothing_async))
+MUTANTS.add(
+    "refill in one direction",
+    GAP,
+    APART,
+    edited(Comparer, "_mend_ranges", "(run, run.here, run.there,", "(run, run.there, run.here,"),
+)
+MUTANTS.add(
+    "keep no tombstones for an absent region",
+    GAP,
+    f"tombstones were not kept|{APART}|{LOST}",
+    replaced(horizon, "_lowest", lambda _stamps, settle_ms: settle_ms << 16),
+)
+MUTANTS.add(
+    "keep tombstones without a bound",
+    BOUND,
+    "tombstones stay",
+    replaced(TombstoneBound, "_has_too_many", nothing_async),
+)
+MUTANTS.add("delete without proof", BOUND, "never HELD", replaced(missing_rows, "_was_received", lambda *_: True))
+MUTANTS.add(
+    "copy every missing item", RESTORED, BACK, replaced(apply, "judge", lambda *_: missing_rows.MissingRow.KEPT)
+)
+MUTANTS.add("remove without saving", RESTORED, "not saved", replaced(RemovedItems, "save", nothing_async))
+MUTANTS.add(
+    "keep the accepted positions of a lost history",
+    test_a_restored_region_that_lost_many_positions_is_heard_again,
+    APART,
+    edited(RegionApplier, "_writes", "entry.number if entry.link.generation else entry.since", "entry.since"),
+)
+MUTANTS.add(
+    "compare positions without their terms",
+    test_a_restored_region_is_noticed_after_it_has_passed_its_lost_positions,
+    APART,
+    edited(RegionRollCall, "hear", "ends.get(each.term, forgotten)", "applied.position"),
+)
+MUTANTS.add(
+    "forget acknowledgements",
+    test_a_restored_region_that_only_received_is_noticed,
+    APART,
+    edited(Link, "_confirm", "list(self._acknowledged.values())", "[]"),
+)
+MUTANTS.add(
+    "check a parent against its children",
+    test_restarts_and_splits_are_no_rollback,
+    f"a healthy link was refilled|{APART}",
+    edited(RegionRollCall, "hear", "if sealed and not", "if False and not"),
+)
+MUTANTS.add(
+    "take over no floor",
+    test_the_operator_decides_if_both_went_back,
+    "never HELD",
+    edited(WriteBatchBuilder, "_add_region_command", "command.attested.floor > self.history.floor", "False"),
+)
+MUTANTS.add(
+    "pass nothing on to a third region",
+    test_a_lost_write_that_one_region_has_reaches_the_third,
+    APART,
+    edited(link_states, "with_result", "other.link.owed_comparisons + 1", "0"),
+)
+MUTANTS.add(
+    "expire before the roll call",
+    test_a_restored_region_does_not_expire_what_was_renewed,
+    LOST,
+    replaced(ExpiryGuard, "allows", lambda *_: True),
+)
+MUTANTS.add(
+    "prove a receipt by the clock",
+    test_a_region_whose_clock_went_back_with_it_loses_no_write,
+    "never HELD",
+    edited(missing_rows, "_was_received", "row.receipt != RegionalRow.UNKNOWN", "False"),
+)
+
+
+class TestMutants(MutantTests):
+    mutants = MUTANTS
