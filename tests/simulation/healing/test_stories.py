@@ -8,7 +8,7 @@ from msgspec.structs import replace
 
 from tests.simulation.harness.linked_regions import EAST, SOUTH, TABLE, WEST
 from tests.simulation.healing.world import HEALS_S, RETENTION_S, tell
-from tests.support.mutants.patches import edited, nothing_async, replaced
+from tests.support.mutants.patches import edited, nothing_async, replaced, wrapped
 from tests.support.mutants.registry import Mutants
 from tests.support.mutants.suites import MutantTests
 from tests.support.waiting import until
@@ -421,6 +421,18 @@ MUTANTS.add(
     "never HELD",
     edited(missing_rows, "_was_received", "row.receipt != RegionalRow.UNKNOWN", "False"),
 )
+MUTANTS.add(
+    "accept the proof of a region that went back",
+    test_the_operator_decides_if_both_went_back,
+    "never HELD",
+    wrapped(
+        apply, "judge", lambda judge: lambda row, table, holder, stamp: judge(row, table, _unmarked(holder), stamp)
+    ),
+)
+
+
+def _unmarked(entry):
+    return replace(entry, link=replace(entry.link, went_back=()))
 
 
 class TestMutants(MutantTests):

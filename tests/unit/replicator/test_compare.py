@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from itertools import pairwise
 from random import Random
 from typing import Any, cast
+from unittest.mock import patch
 
 import pytest
 from google.protobuf.message import Message
@@ -19,14 +20,20 @@ from trizone.cluster.wire import regions_pb2, storage_pb2
 from trizone.dynamo import codec
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.keys import split_hashes
+from trizone.dynamo.link_states import with_link
+from trizone.dynamo.regions import replica_of
+from trizone.dynamo.table import LinkRecord
 from trizone.replicator.apply import RegionApplier
 from trizone.replicator.compare import CUT, FIRST_RANGES, SMALL_ITEMS, Comparer
+from trizone.replicator.naming import name_for
 from trizone.replicator.peers import PeerRegions
 from trizone.replicator.ranges import WHOLE, HashRange, RangeReader
 from trizone.storagenode.state.changes import regional_reads as reads
+from trizone.storagenode.state.items import Items
 from trizone.storagenode.state.writes.decisions import Answer, Propose
 
 TABLES = global_table(EAST, WEST)
+FROM_WEST = name_for(TABLES[WEST], replica_of(TABLES[WEST], EAST))
 
 
 def test_ranges_are_cut_without_gaps() -> None:
@@ -183,3 +190,26 @@ async def test_a_write_that_replication_should_have_delivered_is_logged_as_an_er
     east.put("lost")
     await compare(east, west)
     assert [record.levelname for record in caplog.records if "differed" in record.message] == ["ERROR"]
+
+
+async def test_a_large_request_stops_at_the_turn_that_a_transaction_blocks() -> None:
+    east = Region(EAST, 1)
+    rows = [
+        storage_pb2.RegionalRow(key=key(f"k{n}", 1), body=b"{}", size=2, stamp=n, region=WEST, position=n)
+        for n in range(1, 401)
+    ]
+    request = regions_pb2.ApplyRequest(table=FROM_WEST, source=1, position=400, rows=rows)
+    applier = OneOther(east).applier
+    with patch.object(Items, "is_marked", lambda _, row_key: row_key == key("k200", 1)):
+        assert (await applier.apply(request)).taken == len(east.rows()) == 199
+    assert (await applier.apply(request)).taken == len(east.rows()) == 400
+
+
+async def test_an_older_release_revives_nothing_over_a_broken_link() -> None:
+    east = Region(EAST, 1)
+    broken = with_link(east.table, replica_of(east.table, WEST), LinkRecord("BROKEN", lacks_tombstones=True))
+    east.topology = east.topology.with_update(CatalogUpdate("c", 1, 1, 2, tables=(CatalogTable(broken, 2),)))
+    east.leaders[1].partition.items.clock.raise_floor(5)
+    rows = [storage_pb2.RegionalRow(key=key(f"k{n}", 1), body=b"{}", size=2, stamp=n, region=WEST) for n in (5, 6)]
+    await OneOther(east).applier.mend(regions_pb2.MendRequest(table=FROM_WEST, rows=rows, read_ms=NOW_MS))
+    assert list(east.rows()) == [key("k6", 1)]
