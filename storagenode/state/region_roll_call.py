@@ -12,7 +12,7 @@ from typing import NamedTuple
 
 from trizone.cluster.key_range import ALL_KEYS, KeyRange
 from trizone.cluster.wire import storage_pb2
-from trizone.storagenode.state.terms import TERMS_KEPT, Term, load_terms
+from trizone.storagenode.state.terms import TERMS_KEPT, NamedTerm, load_terms
 from trizone.storagenode.storage.store import StoreRows
 
 _Row = storage_pb2.RegionalRow
@@ -32,7 +32,7 @@ class RegionRollCall:
         self._store = store
         self._epoch = 0
         self._passed: dict[int, list[_Delivery]] = {}
-        self._terms: list[Term] = []  # the last two
+        self._terms: list[NamedTerm] = []  # the last two
         self._partition, self._keys = 0, ALL_KEYS
 
     def has_passed(self, number: int) -> bool:

@@ -29,7 +29,7 @@ _ENTRY = struct.Struct("<BBQ")
 _ROW: Final = b"terms"
 
 
-class Term(NamedTuple):
+class NamedTerm(NamedTuple):
     """A term's random id, and its last position, which is 0 while it lasts."""
 
     id: int
@@ -53,7 +53,7 @@ def decode_term(payload: bytes) -> TermCommand:
     return TermCommand(_ENTRY.unpack_from(payload)[2])
 
 
-def load_terms(store: StoreRows) -> list[Term]:
+def load_terms(store: StoreRows) -> list[NamedTerm]:
     """Return the named terms, oldest first. Raises StoreBroken."""
     return _decoded(store.meta(_ROW))
 
@@ -62,14 +62,14 @@ def begin_term(command: TermCommand, store: StoreRows, batch: WriteBatch) -> Non
     """Add a TERM entry to the batch."""
     terms = _current(store, batch)
     if not terms or terms[-1].last:
-        _save([*terms, Term(command.id)], batch)
+        _save([*terms, NamedTerm(command.id)], batch)
 
 
 def end_term(position: int, store: StoreRows, batch: WriteBatch) -> None:
     """End the current term at this position, if it has a name."""
     terms = _current(store, batch)
     if terms and not terms[-1].last:
-        _save([*terms[:-1], Term(terms[-1].id, position)], batch)
+        _save([*terms[:-1], NamedTerm(terms[-1].id, position)], batch)
 
 
 def seal_terms(seal: SealCommand, store: StoreRows, batch: WriteBatch) -> None:
@@ -81,13 +81,13 @@ def seal_terms(seal: SealCommand, store: StoreRows, batch: WriteBatch) -> None:
         end_term(seal.position, store, batch)
 
 
-def _current(store: StoreRows, batch: WriteBatch) -> list[Term]:
+def _current(store: StoreRows, batch: WriteBatch) -> list[NamedTerm]:
     return _decoded(batch.meta.get(_ROW) or store.meta(_ROW))
 
 
-def _decoded(value: bytes | None) -> list[Term]:
-    return [] if value is None else msgspec.msgpack.decode(layout.unchecked(value), type=list[Term])
+def _decoded(value: bytes | None) -> list[NamedTerm]:
+    return [] if value is None else msgspec.msgpack.decode(layout.unchecked(value), type=list[NamedTerm])
 
 
-def _save(terms: list[Term], batch: WriteBatch) -> None:
+def _save(terms: list[NamedTerm], batch: WriteBatch) -> None:
     batch.meta[_ROW] = layout.checked(msgspec.msgpack.encode(terms[-TERMS_KEPT:]))

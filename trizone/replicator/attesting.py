@@ -31,7 +31,7 @@ TERM_POLLS_MAX: Final = 8
 Attestations = Sequence[storage_pb2.Attestation]
 
 
-class Attester:
+class RegionAttester:
     """Runs and serves roll calls. Its methods raise ApiError and PeerError, unless they serve another region.
 
     `level_of(region)` returns that region's required feature level, or None until it has answered.

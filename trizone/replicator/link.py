@@ -34,7 +34,7 @@ from trizone.dynamo.errors import ApiError
 from trizone.dynamo.link_states import is_paused
 from trizone.dynamo.regions import NOT_READY, replica_of
 from trizone.dynamo.table import RegionReplica, Table
-from trizone.replicator.attesting import Attestations, Attester, without_floors
+from trizone.replicator.attesting import Attestations, RegionAttester, without_floors
 from trizone.replicator.naming import checked_number, name_for
 from trizone.replicator.peers import PeerError, PeerRegions
 from trizone.replicator.status import LinkState
@@ -106,7 +106,7 @@ class RegionLinkHost(Protocol):
     reader: int
     """A random id of this process, by which a partition's leader tells the replicators apart."""
     peers: PeerRegions
-    attester: Attester
+    attester: RegionAttester
     large_requests: defaultdict[str, asyncio.Semaphore]
     """By region, each with `LARGE_REQUESTS_MAX` slots."""
 

@@ -24,7 +24,7 @@ from trizone.dynamo import link_states
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.regions import receiving_regions, replica_of
 from trizone.dynamo.table import LinkRecord, RegionReplica, Table
-from trizone.replicator.attesting import Attester
+from trizone.replicator.attesting import RegionAttester
 from trizone.replicator.catalog import RegionCatalog, change_link, change_table
 from trizone.replicator.compare import Comparer, Purpose
 from trizone.replicator.entry_times import entry_time_ms
@@ -64,7 +64,7 @@ class Refills:
     def __init__(
         self,
         catalog: RegionCatalog,
-        attester: Attester,
+        attester: RegionAttester,
         comparer: Comparer,
         clock: Clock,
         tasks: Tasks,

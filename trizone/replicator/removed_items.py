@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import logging
 import re
-import time
 from collections.abc import Sequence
+from datetime import UTC, datetime
 from typing import Final
 from uuid import UUID
 
@@ -35,7 +35,7 @@ class RemovedItems:
 
     async def save(self, table: Table, entry: RegionReplica, rows: Sequence[storage_pb2.RegionalRow]) -> None:
         """Return once the rows are durable. Raises ApiError, with the type NOT_READY while their table is created."""
-        suffix = time.strftime(".removed-%Y%m%d-%H%M%S", time.gmtime(entry.link.since_ms // 1000))
+        suffix = f".removed-{datetime.fromtimestamp(entry.link.since_ms // 1000, UTC):%Y%m%d-%H%M%S}"
         name = table.name[: NAME_CHARACTERS_MAX - len(suffix)] + suffix
         saved = self._catalog.topology.table_named(name) or await self._create(table, name)
         if saved is None or saved.status != "ACTIVE":

@@ -39,7 +39,7 @@ from trizone.dynamo.link_states import explanation, troubled_links
 from trizone.dynamo.regions import PRESENT, receiving_regions
 from trizone.dynamo.table import RegionReplica, Table
 from trizone.replicator.apply import RegionApplier
-from trizone.replicator.attesting import Attester
+from trizone.replicator.attesting import RegionAttester
 from trizone.replicator.callers import METHOD as VOUCH_METHOD
 from trizone.replicator.callers import Callers
 from trizone.replicator.catalog import RegionCatalog
@@ -107,7 +107,7 @@ class Replicator:
         self._comparisons: dict[tuple[int, str], _LastComparison] = {}  # by table id and region
         context = JournalContext(settings, self.catalog, self.requests, clock, random)
         self.journals = JournalHost(context, transport, self.peers)
-        self.attester = Attester(self.region, self.requests, self.peers, random, self._level_of)
+        self.attester = RegionAttester(self.region, self.requests, self.peers, random, self._level_of)
         self.membership = RegionMembership(
             self.region,
             self.catalog,

@@ -14,7 +14,7 @@ from trizone.cluster.wire import regions_pb2, storage_pb2
 from trizone.dynamo.errors import ApiError, unavailable
 from trizone.dynamo.keys import split_hashes
 from trizone.dynamo.regions import receiving_regions, replica_of
-from trizone.replicator.attesting import Attester
+from trizone.replicator.attesting import RegionAttester
 from trizone.replicator.link import AHEAD, PARKED_INTERVAL_S, STANDBY_INTERVAL_S, Link, LinkKey, wanted_links
 from trizone.replicator.peers import PeerError, PeerRegions
 
@@ -56,7 +56,7 @@ class World:
         self.sent: list[regions_pb2.ApplyRequest] = []
         self.slept: list[float] = []
         self.peers = cast(PeerRegions, _Way(self))
-        self.attester = Attester(EAST, self, self.peers, random=None, level_of=lambda _region: 0)
+        self.attester = RegionAttester(EAST, self, self.peers, random=None, level_of=lambda _region: 0)
         self.large_requests = {WEST: asyncio.Semaphore(1)}
         key = LinkKey(TABLE.id, 11, WEST, REPLICA.number, REPLICA.since)
         self.link = Link(key, self, self.sleep)
