@@ -41,18 +41,21 @@ class _ForwardedHead(msgspec.Struct):
     address: str
     secure: bool
     waited: float
+    enforces: bool  # the sender enforces authentication, and leaves the check to the receiver
 
 
-def wrap_request(request: HttpRequest, region: str, folder: str, token: str) -> dict[str, str]:
+def wrap_request(request: HttpRequest, region: str, folder: str, token: str, *, enforces: bool) -> dict[str, str]:
     """Return the headers that carry the request to `region`. The token vouches for the client's address and HTTPS."""
     headers = {name.decode("latin-1"): value.decode("latin-1") for name, value in request.headers.items()}
     method, target = request.method.decode("latin-1"), request.target.decode("latin-1")
-    head = _ForwardedHead(region, folder, method, target, headers, request.address, request.secure, request.waited)
+    head = _ForwardedHead(
+        region, folder, method, target, headers, request.address, request.secure, request.waited, enforces
+    )
     text = json.dumps(msgspec.to_builtins(head))  # unlike the faster encoders, it writes only printable ASCII
     return {_REQUEST_HEADER: text, _PROOF_HEADER: _proof(text.encode(), token)}
 
 
-def unwrap_request(request: HttpRequest, region: str, folder: str, token: str) -> None:
+def unwrap_request(request: HttpRequest, region: str, folder: str, token: str, *, enforces: bool) -> None:
     """Turn a forwarded request back into the client's. Raises ForwardingError unless it is meant for this receiver."""
     if request.method != b"PUT" or b"origin" in request.headers:  # a web page could hide its origin in the envelope
         raise ForwardingError("only routers forward requests")
@@ -69,6 +72,8 @@ def unwrap_request(request: HttpRequest, region: str, folder: str, token: str) -
         raise ForwardingError(f"its endpoint belongs to the region {region}")
     if head.folder not in ("", folder):  # a copied or crashed folder names a port that another cluster may have
         raise ForwardingError("its last endpoint belongs to another data directory")
+    if head.enforces and not enforces:
+        raise ForwardingError('that region does not enforce authentication as this one does: set its auth to "enforce"')
     request.method, request.target, request.headers = method, target, headers
     request.address, request.secure = head.address, head.secure
     request.waited += max(head.waited, 0.0)

@@ -93,7 +93,8 @@ class RegionForwarder:
             if self._endpoint.folder:
                 return unavailable(f"{subject}, which is not running. Start it, or sign for {self._settings.region}.")
             return validation(f"{subject}, whose endpoint is unknown. Send it there, or set region_endpoints.")
-        headers = wrap_request(request, self._region, self._endpoint.folder, self._token)
+        enforces = self._settings.auth == "enforce"
+        headers = wrap_request(request, self._region, self._endpoint.folder, self._token, enforces=enforces)
         body = request.body if request.sent is None else request.sent
         try:
             async with asyncio.timeout(TIMEOUT_S - request.waited), self._connections:

@@ -83,10 +83,11 @@ class RegionRouting:
 
     def _accept(self, request: HttpRequest, respond: Respond) -> None:
         """Serve a request that another region's router has forwarded, or refuse it. It is never passed on."""
+        auth = self._settings.auth
         try:
-            if self._settings.auth != "off" and not self._token:  # a client could choose the address that policies see
+            if auth != "off" and not self._token:  # a client could choose the address that policies see
                 raise ForwardingError("its routers check signatures, so they need a regions_token")
-            unwrap_request(request, self._settings.region, self._folder, self._token)
+            unwrap_request(request, self._settings.region, self._folder, self._token, enforces=auth == "enforce")
         except ForwardingError as error:
             request.leave_intake()
             respond(wrap_refusal(error))

@@ -107,6 +107,14 @@ async def test_an_unsuitable_router_does_not_serve_a_forwarded_request(start, re
     assert said in text
 
 
+@pytest.mark.parametrize("auth", ["off", "warn"])
+async def test_an_enforcing_router_gives_no_access_to_a_region_that_does_not_enforce(start, auth):
+    url = await start(EAST, {WEST: await start(WEST, **SECURED | {"auth": auth})}, **SECURED)
+    status, text = await send(url, WEST, LIST, secret="wrong")
+    assert status == 503
+    assert "does not enforce authentication" in text
+
+
 async def test_a_region_without_an_endpoint_is_refused(start):
     status, text = await send(await start(EAST), WEST, LIST)
     assert status == 400
@@ -175,7 +183,7 @@ async def test_policies_see_the_address_for_which_a_router_vouches(start, addres
     SigV4Auth(Credentials("key", "secret"), "dynamodb", WEST).add_auth(signed)
     headers = {name.lower().encode(): value.encode() for name, value in signed.headers.items()}
     request = HttpRequest(b"POST", b"/", headers | {b"user-agent": b"caf\xe9\t\x7f"}, b"{}", None, address, True)
-    wrapped = wrap_request(request, WEST, "", SECURED["regions_token"])
+    wrapped = wrap_request(request, WEST, "", SECURED["regions_token"], enforces=True)
     with closing(HttpClient(url)) as client:
         assert said in (await client.request("PUT", "/trizone/forwarded", wrapped | added, b"{}", 30)).body
 
