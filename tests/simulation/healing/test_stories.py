@@ -268,7 +268,7 @@ async def test_restarts_and_splits_are_no_rollback(table):
 async def test_the_operator_decides_if_both_went_back(table):
     """WEST never sees the item or its tombstone again, and must still not take it for a new one."""
     west = table.copy(WEST)
-    await table.put(EAST, "deleted")
+    await table.put(WEST, "deleted")
     await table.converges_to("deleted")
     east = table.copy(EAST)
     await deleted_for_good(table, EAST, "deleted")
@@ -366,7 +366,7 @@ MUTANTS.add(
     "keep tombstones without a bound",
     BOUND,
     "tombstones stay",
-    replaced(TombstoneBound, "_has_too_many", nothing_async),
+    edited(TombstoneBound, "_has_too_many", "size > self._bytes_max", "False"),
 )
 MUTANTS.add("delete without proof", BOUND, "never HELD", replaced(missing_rows, "_was_received", lambda *_: True))
 MUTANTS.add(
