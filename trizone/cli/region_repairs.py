@@ -14,13 +14,14 @@ def trust(client: ClusterClient, table: str, regions: Sequence[str]) -> None:
     if not _repair(client, table, regions):
         where = " or ".join(dict.fromkeys(regions))
         raise CommandError(f"Table {table} has no held link to {where}, so nothing was changed.", code=1)
-    print(f"A region that loses items saves them first, in a table named {table}.removed-DATE-TIME.")
+    print(f"A region that is not trusted moves its undecided items to a table {table}.removed-DATE-TIME-undecided.")
 
 
 def rejoin(client: ClusterClient, table: str) -> None:
     """Make the regions of a dissolved table replicas again. Raises CommandError, ClientError."""
     if not _repair(client, table, ()):
         print(f"All regions that have table {table} are replicas already, so nothing was changed.")
+        print("A held link needs trizone regions trust instead.")
 
 
 def _repair(client: ClusterClient, table: str, trusted: Sequence[str]) -> bool:

@@ -66,7 +66,7 @@ def _detach(arguments: argparse.Namespace) -> None:
 def _trust(arguments: argparse.Namespace) -> None:
     from trizone.cli.region_repairs import trust
 
-    trust(client_for(arguments), arguments.table, arguments.trusted)
+    trust(client_for(arguments), arguments.table, ",".join(arguments.trusted).split(","))
 
 
 def _rejoin(arguments: argparse.Namespace) -> None:

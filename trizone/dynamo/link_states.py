@@ -69,7 +69,7 @@ def without_tombstones(link: LinkRecord, now_ms: int, rest_ms: int = 0) -> LinkR
 def reopened(link: LinkRecord, now_ms: int) -> LinkRecord:
     """Begin a generation. Its number follows the clock, so a restored region hardly repeats one that it has lost."""
     generation = max(now_ms, link.generation + 1)
-    return replace(link, state="REFILLING", generation=generation, since_ms=link.since_ms or now_ms, undecided=0)
+    return replace(link, state="REFILLING", generation=generation, since_ms=link.since_ms or now_ms, undecided=())
 
 
 def after_rollback(link: LinkRecord, region: str, now_ms: int) -> LinkRecord:
@@ -82,8 +82,8 @@ def trusting(link: LinkRecord, regions: Iterable[str], now_ms: int) -> LinkRecor
     return reopened(replace(link, trusted=_union(regions)), now_ms)
 
 
-def with_result(table: Table, entry: RegionReplica, undecided: int) -> Table:
-    """Return the table after a refill's comparison has left this many rows undecided.
+def with_result(table: Table, entry: RegionReplica, undecided: tuple[tuple[str, int], ...]) -> Table:
+    """Return the table after a refill's comparison has left these numbers of rows undecided.
 
     A refill may have brought rows that a third region lacks. So each other link then owes a comparison.
     """
@@ -123,7 +123,7 @@ def _following(ours: LinkRecord, theirs: LinkRecord, region: str, now_ms: int) -
         since_ms=min(ours.since_ms or now_ms, theirs.since_ms or now_ms),
         went_back=_union(ours.went_back, theirs.went_back),
         trusted=theirs.trusted,
-        undecided=0,
+        undecided=(),
     )
     if theirs.state in ("INTACT", "HELD"):  # no generation gets that far without this side, which has forgotten it
         return after_rollback(joined, region, now_ms)
@@ -161,14 +161,18 @@ def explanation(table: Table, entry: RegionReplica) -> str:
     restored = f"{' and '.join(link.went_back)} went back to an older copy"
     match link.state:
         case "BROKEN":
-            return f"{name} has a gap. It is refilled when both regions answer and run version 0.6.0 or later."
+            tombstones = ", and no tombstones are kept for it" if link.lacks_tombstones else ""
+            return f"{name} has a gap{tombstones}. It is refilled when both answer, unless one runs 0.5.0 or older."
+        case "REFILLING" if link.trusted:
+            return f"{name} is being refilled. An operator has trusted {' and '.join(link.trusted)}."
         case "REFILLING":
             return f"{name} is being refilled, because {restored if link.went_back else 'it had a gap'}."
         case "HELD":
-            items = "1 item is" if link.undecided == 1 else f"{link.undecided:,} items are"
+            cause = f" after {restored}" if link.went_back else ""
+            counts = " and ".join(f"{count:,} in {region}" for region, count in link.undecided)
             return (
-                f"{name} is held{f' after {restored}' if link.went_back else ''}: {items} in only one of them, and "
-                f"may have been deleted in the other. Decide with: trizone regions trust {table.name} REGION"
+                f"{name} is held{cause}. Some items are in only one region, and may have been deleted in the other: "
+                f"{counts}. Decide with: trizone regions trust {table.name} REGION"
             )
         case _:
             return (

@@ -157,7 +157,8 @@ class LinkRecord(Base, frozen=True):
     went_back: tuple[str, ...] = ()
     """Those of the two regions that have lost part of their history since the link was last intact."""
     trusted: tuple[str, ...] = ()
-    undecided: int = 0
+    undecided: tuple[tuple[str, int], ...] = ()
+    """Each region that has items which hold the link, with their number."""
     lacks_tombstones: bool = False
     """Whether this region deletes tombstones without waiting for the other, or has done so since then."""
     rests_until_ms: int = 0

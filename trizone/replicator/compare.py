@@ -245,7 +245,8 @@ class Comparer:
         while rows:
             reply = await self._call(side, "Mend", _Mend(rows=rows, read_ms=read_ms, mode=mode), regions_pb2.MendReply)
             won += reply.won
-            run.result.undecided += reply.undecided
+            if reply.undecided:
+                run.result.undecided[side.name.region] += reply.undecided
             deleted += _with_keys(rows, reply.deleted)
             if rows := _with_keys(rows, reply.locked):
                 await self._wait(delays, f"A transaction in {side.name.to_region} keeps an item locked")

@@ -246,10 +246,11 @@ class Link:
 
     async def _roll_call(self, table: Table, entry: RegionReplica, partition: Partition) -> None:
         """Have the leader check its history. In a new term, resume at its cursor: positions may have been reused."""
+        self.state.is_unconfirmed |= self._term is None
         epoch = (await self._poll_backlog(table, partition)).epoch
         state = await self._host.attester.roll_call(table, entry, partition, epoch)
         self._roll_call_at = self._host.clock.boottime() + ROLL_CALL_INTERVAL_S
-        self.state.went_back = state.went_back
+        self.state.went_back = self.state.is_unconfirmed = state.went_back
         if state.term != self._term:
             self._term, self._delivered_position, self._confirmed_position = state.term, 0, 0
 

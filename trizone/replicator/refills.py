@@ -169,20 +169,23 @@ class Refills:
         """
         began = self._clock.boottime()
         ours, theirs = await self._attester.exchange(table, entry)
-        undecided = (await self._compare(table, entry, Purpose.REFILL)).undecided
+        by_region = (await self._compare(table, entry, Purpose.REFILL)).undecided
+        undecided = sum(by_region.values())
         now = self._clock.boottime()
         may_shrink, job.undecided = not job.undecided or undecided < job.undecided, undecided
         if undecided and may_shrink and entry.link.state == "REFILLING":
             job.not_before = now + SECOND_LOOK_DELAY_S
         elif undecided:
             job.not_before = now + max(HELD_INTERVAL_S, HELD_REST_FACTOR * (now - began))
-            await self._change(table, entry, partial(link_states.with_result, undecided=undecided))
+            await self._change(
+                table, entry, partial(link_states.with_result, undecided=tuple(sorted(by_region.items())))
+            )
         elif entry.link.state == "HELD":  # its cursors are of no use, since tombstones may have gone meanwhile
             await self._reopen(job, table, entry)
         else:
             await self._attester.send(table, entry, ours)
             await self._attester.keep(self._newest(table), entry, theirs)
-            await self._change(table, entry, partial(link_states.with_result, undecided=0))
+            await self._change(table, entry, partial(link_states.with_result, undecided=()))
 
     async def _pass_on(self, _job: _Job, table: Table, entry: RegionReplica) -> None:
         """Compare an intact link, so that the other region gets the rows that the refill of another link has moved."""

@@ -36,6 +36,8 @@ class RemovedItems:
     async def save(self, table: Table, entry: RegionReplica, rows: Sequence[storage_pb2.RegionalRow]) -> None:
         """Return once the rows are durable. Raises ApiError, with the type NOT_READY while their table is created."""
         suffix = f".removed-{datetime.fromtimestamp(entry.link.since_ms // 1000, UTC):%Y%m%d-%H%M%S}"
+        if entry.link.trusted and table.region not in entry.link.trusted:
+            suffix += "-undecided"
         name = table.name[: NAME_CHARACTERS_MAX - len(suffix)] + suffix
         saved = self._catalog.topology.table_named(name) or await self._create(table, name)
         if saved is None or saved.status != "ACTIVE":

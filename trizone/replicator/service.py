@@ -36,7 +36,7 @@ from trizone.cluster.timekeeping.keeper import TimeKeeper
 from trizone.cluster.timekeeping.reporting import process_name
 from trizone.cluster.wire import regions_pb2, storage_pb2
 from trizone.dynamo.link_states import explanation, troubled_links
-from trizone.dynamo.regions import PRESENT, receiving_regions
+from trizone.dynamo.regions import PRESENT, receiving_regions, replica_of
 from trizone.dynamo.table import RegionReplica, Table
 from trizone.replicator.apply import RegionApplier
 from trizone.replicator.attesting import RegionAttester
@@ -272,6 +272,16 @@ class Replicator:
 
     async def _compare(self, table: Table, region: str) -> regions_pb2.Comparison:
         """Compare and repair the table with one region, and record the outcome."""
+        entry = replica_of(table, region)
+        if (
+            entry is not None
+            and region in self.peers.errors
+            and any(link.state.is_unconfirmed for link in self._links_of(table, entry))
+        ):
+            # The partitions would refuse the comparison's reads until their deadline.
+            return regions_pb2.Comparison(
+                region=region, error=f"Region {region} cannot be reached: {self.peers.errors[region]}"
+            )
         changed_at = _membership_changed_at(table)
         result = await self._comparer.compare(table, region)
         is_equal = not result.error and not result.differing

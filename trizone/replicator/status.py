@@ -30,6 +30,7 @@ class LinkState:
     waiting_since_ms: int = 0  # when the oldest of those was made
     parked: bool = False  # the changes are too far ahead of the region's clock
     cut_off: bool = False  # the region fell too far behind, so no changes are kept for it
+    is_unconfirmed: bool = False  # no roll call has passed since the link started, or the last one has failed
     went_back: bool = False  # the partition lacks a state that the region attests
     filled: bool = False  # the backfill of items that predate the replica is complete
     standby: bool = False  # another replicator runs the link
@@ -67,6 +68,11 @@ class TableLink:
     def to_wire(self, now: float) -> regions_pb2.LinkStatus:
         """Sum up the partitions for `trizone regions status`, with the latest error of any."""
         latest = max(self.partitions, key=lambda each: each.last_error_at, default=LinkState())
+        link: str = self.link.state
+        explanation = self.explanation
+        if link == "INTACT" and self.state == "ACTIVE" and any(each.is_unconfirmed for each in self.partitions):
+            link = "UNCONFIRMED"
+            explanation = f"Table {self.table} waits for {self.region} to confirm that no region went back to a copy."
         return regions_pb2.LinkStatus(
             table=self.table,
             region=self.region,
@@ -78,8 +84,8 @@ class TableLink:
             parked=any(each.parked for each in self.partitions),
             last_error=self.refill_error or latest.last_error,
             last_error_ms=int((now if self.refill_error else latest.last_error_at) * 1000),
-            link=self.link.state,
-            explanation=self.explanation,
+            link=link,
+            explanation=explanation,
         )
 
 

@@ -6,12 +6,14 @@ from unittest.mock import AsyncMock, patch
 import pytest
 from msgspec.structs import replace
 
+from tests.simulation.harness.cluster import CLUSTER_ID
 from tests.simulation.harness.linked_regions import EAST, SOUTH, TABLE, WEST
 from tests.simulation.healing.world import HEALS_S, RETENTION_S, tell
 from tests.support.mutants.patches import edited, nothing_async, replaced, wrapped
 from tests.support.mutants.registry import Mutants
 from tests.support.mutants.suites import MutantTests
 from tests.support.waiting import until
+from trizone.cluster.wire import regions_pb2
 from trizone.dynamo import link_states
 from trizone.dynamo.regions import next_since, replica_of, with_entry
 from trizone.replicator import apply, horizon, missing_rows
@@ -125,7 +127,7 @@ async def beyond_the_bound(table):
     await becomes(table, EAST, WEST, "HELD")
     assert await table.ids(WEST) == {"doubtful", "late"}
     assert await table.saved(WEST) == {"from east", "from west"}, "removed items are not saved"
-    assert "1 item is in only one" in (await described(table, EAST))[WEST]["ReplicaStatusDescription"]
+    assert f": 1 in {WEST}." in (await described(table, EAST))[WEST]["ReplicaStatusDescription"]
 
 
 @story(replicator=SMALL_BOUND)
@@ -141,7 +143,8 @@ async def test_trusting_the_region_that_lacks_an_item_removes_it(table):
     await beyond_the_bound(table)
     await table.repair(WEST, EAST)
     await table.converges_to("late")
-    assert "doubtful" in await table.saved(WEST)
+    (name,) = (each for each in table.regions.topology(WEST).table_names() if each.endswith("-undecided"))
+    assert await table.ids(WEST, name) == {"doubtful"}
 
 
 @story(*THREE)
@@ -235,6 +238,22 @@ async def test_a_restored_region_that_lost_many_positions_is_heard_again(table):
     await table.converges_to("lost")
     await table.put(WEST, "new")
     await table.converges_to("lost", "new")
+
+
+@story()
+async def test_a_comparison_succeeds_only_once_a_restored_region_is_current(table):
+    async def compares():
+        request = regions_pb2.CompareRequest(cluster_id=CLUSTER_ID, table=TABLE)
+        return not (await table.replicator(WEST)._compare_now(request)).comparisons[0].error
+
+    await table.restore(WEST, await copy_with_stale_items(table))
+    await start_unheard(table, WEST)
+    assert await until(
+        lambda: [each.to_wire(0).link for each in table.replicator(WEST).table_links()] == ["UNCONFIRMED"]
+    )
+    await table.mend()
+    assert await until(compares, HEALS_S)
+    assert await table.ids(WEST) == {"between"}
 
 
 @story()

@@ -18,7 +18,7 @@ from trizone.replicator.status import TableLink
 from trizone.toolkit.client.link_status import links_in_trouble
 from trizone.toolkit.client.status_model import Status
 
-HELD = LinkRecord("HELD", since_ms=1_000, undecided=3)
+HELD = LinkRecord("HELD", since_ms=1_000, undecided=((WEST, 3),))
 
 
 def held(region, other):
@@ -42,7 +42,7 @@ def test_the_status_of_the_cluster_names_the_link(capsys):
     tables = [held(EAST, WEST), global_table(EAST, WEST)[EAST]]
     status = Status(endpoint="", processes=(), partitions=(), auto_admins=(), region_links=links_in_trouble(tables))
     show(status, as_json=False)
-    assert f"between {EAST} and {WEST} is held: 3 items" in capsys.readouterr().out
+    assert f"between {EAST} and {WEST} is held" in capsys.readouterr().out
     show(status, as_json=True)
     (link,) = json.loads(capsys.readouterr().out)["region_links"]
     assert (link["region"], link["state"]) == (WEST, "held")

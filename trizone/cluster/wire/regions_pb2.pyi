@@ -394,6 +394,13 @@ class CompareReply(_message.Message):
 
 class Comparison(_message.Message):
     __slots__ = ("region", "items_here", "items_there", "ranges", "differing", "mended_here", "mended_there", "error", "undecided")
+    class UndecidedEntry(_message.Message):
+        __slots__ = ("key", "value")
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: str
+        value: int
+        def __init__(self, key: _Optional[str] = ..., value: _Optional[int] = ...) -> None: ...
     REGION_FIELD_NUMBER: _ClassVar[int]
     ITEMS_HERE_FIELD_NUMBER: _ClassVar[int]
     ITEMS_THERE_FIELD_NUMBER: _ClassVar[int]
@@ -411,8 +418,8 @@ class Comparison(_message.Message):
     mended_here: int
     mended_there: int
     error: str
-    undecided: int
-    def __init__(self, region: _Optional[str] = ..., items_here: _Optional[int] = ..., items_there: _Optional[int] = ..., ranges: _Optional[int] = ..., differing: _Optional[int] = ..., mended_here: _Optional[int] = ..., mended_there: _Optional[int] = ..., error: _Optional[str] = ..., undecided: _Optional[int] = ...) -> None: ...
+    undecided: _containers.ScalarMap[str, int]
+    def __init__(self, region: _Optional[str] = ..., items_here: _Optional[int] = ..., items_there: _Optional[int] = ..., ranges: _Optional[int] = ..., differing: _Optional[int] = ..., mended_here: _Optional[int] = ..., mended_there: _Optional[int] = ..., error: _Optional[str] = ..., undecided: _Optional[_Mapping[str, int]] = ...) -> None: ...
 
 class RepairRequest(_message.Message):
     __slots__ = ("cluster_id", "table", "trusted")
