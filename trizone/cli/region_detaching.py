@@ -19,6 +19,10 @@ from trizone.toolkit.terminal.text import printable
 
 POLL_S = 0.2
 GOES_ON = "The table is being detached, and takes no writes until a replicator has finished that."
+UNFINISHED_REFILL = (
+    "This region was restored, and its refill has not finished. A partly refilled table mixes old and new items, and "
+    "detaching keeps it that way. If another replica is whole, wait for the refill instead."
+)
 
 
 def detach(client: ClusterClient, table: str, *, unsafe: bool) -> None:
@@ -34,13 +38,17 @@ def detach(client: ClusterClient, table: str, *, unsafe: bool) -> None:
         "acknowledged. If those regions return, they go on with a separate table of this name.",
         file=sys.stderr,
     )
-    # A leader needs a majority, so another region is alive. Refuse, unless strong consistency has ended (DISSOLVED).
+    reason = None if status is None else reason_of(status.reason, "", status.trouble)
+    if reason is Reason.NEEDS_REFILL:
+        print(UNFINISHED_REFILL, file=sys.stderr)
+    # A leader needs a majority, so another region is alive. Refuse, unless UpdateTable cannot dissolve the table here.
     is_led = status is not None and status.leader and journal.state != "FORCED"
-    if is_led and reason_of(status.reason, "", status.trouble) is not Reason.DISSOLVED:
+    if is_led and reason not in (Reason.DISSOLVED, Reason.NEEDS_REFILL):
         advice = "Dissolve the table with UpdateTable, which loses nothing"
         raise CommandError(f"Another region still answers, so nothing was changed. {advice}.", code=1)
     if not unsafe:
-        raise CommandError(f"{unchanged} Say --unsafe only if both are lost for good.", code=1)
+        condition = "no replica can refill this one" if reason is Reason.NEEDS_REFILL else "both are lost for good"
+        raise CommandError(f"{unchanged} Say --unsafe only if {condition}.", code=1)
     journal_id = journal.id
     last_trouble = ""
     _, journal = client.run(DetachTable(table, unsafe=True))

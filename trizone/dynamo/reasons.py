@@ -34,6 +34,8 @@ class Reason(StrEnum):
     """A PartiQL statement lacks a part that its operation needs, such as the whole key."""
     DISSOLVED = "dissolved"
     """The table's strong consistency across regions has ended."""
+    NEEDS_REFILL = "needs-refill"
+    """A restored region's strong table lacks writes that only another replica can supply."""
     NO_SUCH_STACK = "no-such-stack"
     """No stack has this name or id."""
     ACCOUNT_THROTTLED = "account-throttled"

@@ -1,10 +1,11 @@
 """Stories in which a region of a strong table starts again from an older copy of its disks."""
 
 import asyncio
-from contextlib import contextmanager
+from contextlib import contextmanager, redirect_stderr
 from functools import partial
+from io import StringIO
 from itertools import permutations
-from unittest.mock import patch
+from unittest.mock import Mock, patch
 
 from tests.simulation.faults.journals import owned_journals
 from tests.simulation.faults.splits import order_split
@@ -23,6 +24,7 @@ from tests.simulation.regions.strong_steps import (
 )
 from tests.support.simulated.process import current_process
 from tests.support.waiting import until
+from trizone.cli import region_detaching
 from trizone.cluster.requests.executor import Executor
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.journals import JOURNALS
@@ -115,6 +117,18 @@ async def serves_nothing(regions, *names):
     for region in names:
         reply = await regions.clients[region].call_once("Scan", {"TableName": TABLE, "ConsistentRead": True})
         assert reply.error == "ServiceUnavailable", f"{region} serves a stale read"
+
+
+async def detach_by_command(regions, region):
+    """Detach the table if `trizone regions detach --unsafe` accepts the region's status, and return its warnings."""
+    client = Mock()
+    client.run.side_effect = [(region, table_in(regions, region).journal), (region, None)]
+    statuses = [each.status() for each in owned_journals(regions.clusters[region])]
+    client.links.return_value = {region: Mock(journals=statuses)}
+    with redirect_stderr(StringIO()) as warnings:
+        region_detaching.detach(client, TABLE, unsafe=True)
+    await detach(regions, region)
+    return warnings.getvalue()
 
 
 async def split(regions, region, first_byte):
@@ -280,7 +294,8 @@ async def a_table_without_a_donor_is_detached(regions):
     await trimmed(regions)
     await restore(regions, copies, EAST, WEST)
     await says(regions, EAST, f"needs a refill from {WEST}")
-    await detach(regions, EAST)
+    assert opened(regions, EAST).voter.leader
+    assert "mixes old and new items" in await detach_by_command(regions, EAST)
     await write(regions, "c")
     assert await ids(regions, EAST) == "ac"
 
@@ -344,6 +359,34 @@ async def an_entry_is_applied_to_the_restored_table_before_those_that_it_lacks(r
     await recovers(regions, "abc")
 
 
+@story()
+async def the_copy_is_taken_between_flushing_and_applying_an_entry(regions):
+    copies = await begin(regions)
+    await lose(regions, SOUTH)  # so that no trimming causes a flush
+    west = opened(regions, WEST)
+    apply = west.applier.write
+
+    async def copy_and_apply(*arguments):
+        await asyncio.sleep(1)
+        copies[WEST] = disks_of(regions.clusters[WEST])
+        await apply(*arguments)
+
+    async def keep_owning(_):
+        return await asyncio.sleep(1, True)
+
+    with patch.object(west.applier, "write", copy_and_apply):
+        await write(regions, "b", WEST)
+    with patch.object(JournalOwnership, "renew", keep_owning):  # a renewal could notice the restore too
+        await asyncio.sleep(1)
+        head = west.log.store.head
+        await asyncio.sleep(2)
+        assert west.log.store.head == head, "an idle journal flushes"
+        await restore(regions, copies, WEST, keeps_replicator=True)
+        await regions.start()
+        await asyncio.sleep(LONG_S)
+        await recovers(regions, "ab")
+
+
 # --- votes ---
 
 
@@ -388,6 +431,7 @@ async def a_restored_region_decides_no_election_before_it_has_caught_up(regions)
         assert await until(lambda: opened(regions, WEST).log.commit == shared, step=0.05)
         await lose(regions, EAST)
     await serves_nothing(regions, SOUTH, WEST)
+    await says(regions, WEST, "to elect a leader")
     await regions.start()
     await recovers(regions, "ab")
 
@@ -445,8 +489,8 @@ async def an_endless_roll_call_waits_for_the_only_region_that_knows(regions):
     await recovers(regions, "ab")
 
 
-@story()
-async def a_region_keeps_the_writes_that_the_others_have_gone_on_without(regions):
+async def go_on_without_a_write(regions):
+    """Leave the item b only in EAST, which is down, while the others write c."""
     await forget_a_write(regions)
     await lose(regions, WEST)
     opened(regions, EAST).log.save()
@@ -456,12 +500,32 @@ async def a_region_keeps_the_writes_that_the_others_have_gone_on_without(regions
         regions.clusters[name].start()
     await asyncio.sleep(LONG_S)
     await write(regions, "c", SOUTH)
+
+
+@story()
+async def a_region_keeps_the_writes_that_the_others_have_gone_on_without(regions):
+    await go_on_without_a_write(regions)
     await regions.start()
     await says(regions, EAST, "have lost writes that this one has")
     await asyncio.sleep(5)  # WEST learns that it went back, and recovers
     await detach(regions, EAST)
     await dissolve(regions, SOUTH, EAST, WEST)
     assert (await ids(regions, EAST), await ids(regions, SOUTH)) == ("ab", "ac")
+
+
+@story()
+async def a_contradicted_region_lets_the_others_elect_a_leader(regions):
+    await go_on_without_a_write(regions)
+    with dropping(lambda _, message: message.HasField("submission")):  # WEST keeps its mark
+        await regions.start()
+        await says(regions, EAST, "have lost writes that this one has")
+        await says(regions, WEST, "is catching up")
+        await regions.clusters[SOUTH].replicators[0].crash()
+    await regions.start()
+    assert await until(lambda: not trouble(regions, WEST), 40, step=0.05), "no leader is elected"
+    await write(regions, "d", WEST)
+    await detach_by_command(regions, EAST)
+    assert [await ids(regions, each) for each in REGIONS] == ["ab", "acd", "acd"]
 
 
 @story()

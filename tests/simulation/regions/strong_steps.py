@@ -47,7 +47,10 @@ async def lose(regions, *names):
 
 
 async def dissolve(regions, region, *replicas, witness=None):
-    await regions.call(region, "UpdateTable", **updates("Delete", *replicas, witness=witness))
+    """Dissolve with one patient attempt: asking an absent region for its deletion protection takes seconds."""
+    body = {"TableName": TABLE, **updates("Delete", *replicas, witness=witness)}
+    reply = await regions.clients[region].call_once("UpdateTable", body)
+    assert not reply.error, reply
     assert await until(lambda: table_in(regions, region).journal is None, step=0.05)
 
 

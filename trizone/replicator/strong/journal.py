@@ -242,6 +242,8 @@ class OwnedJournal:
         status.trouble = self._error or self.refusal
         if not self._error and (self.journal.state == "FORCED" or (self.open is not None and self.open.survivor)):
             status.reason = Reason.DISSOLVED
+        elif self.open is not None and self.open.log.store.head.has_gap:
+            status.reason = Reason.NEEDS_REFILL
         if (opened := self.open) is not None:
             core, log = opened.voter.core, opened.log
             status.leader, status.epoch = opened.voter.leader, core.epoch

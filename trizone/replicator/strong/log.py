@@ -98,9 +98,12 @@ class JournalLog:
         else:
             callback()
 
-    def trim(self) -> None:
-        """Request a flush if there are entries to delete, or to find out whether full disks have room again."""
-        if self._trimmable or self.is_full:
+    def tick(self) -> None:
+        """Request a flush to delete entries, to save `applied`, or to find out whether full disks have room again.
+
+        A restore that undoes an applied entry is noticed only if it also undoes a flush.
+        """
+        if self._trimmable or self.applied > self.store.head.applied or self.is_full:
             self._flush_needed.set()
 
     async def run(self, on_flushed: Callable[[int, int], None], on_trim: Callable[[int], None]) -> None:

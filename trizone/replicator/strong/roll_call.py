@@ -74,7 +74,7 @@ class JournalRollCall:
 
     @property
     def is_admitted(self) -> bool:
-        """Whether the voter may take part in consensus."""
+        """Whether the voter may take full part in consensus."""
         return not (self._awaited or self._log.is_ending or self._voter.core.is_contradicted)
 
     @property
@@ -91,6 +91,8 @@ class JournalRollCall:
             return ""
         if self._awaited:
             return f"{WENT_BACK}, and needs an answer from {' and '.join(self._awaited.values())} to vote again"
+        if not self._voter.leader:
+            return f"{WENT_BACK}, and needs both {' and '.join(self._peers.values())} to elect a leader"
         return f"{WENT_BACK}, and is catching up with the table's journal"
 
     def add_counts(self, message: regions_pb2.JournalMessage) -> None:
@@ -130,7 +132,10 @@ class JournalRollCall:
             self._deadline = self._clock.boottime() + self._wait_s
             # The voter adopts the answer's epoch. In an unmarked copy, that flush could hide a loss from the next run.
             return head.went_back
-        return self.is_admitted or (message.HasField("vote_request") and not message.vote_request.epoch)
+        if message.HasField("vote_request"):
+            # A contradicted copy has forgotten nothing, so it may vote. A marked peer's vote counts only with its own.
+            return not self._awaited or not message.vote_request.epoch
+        return self.is_admitted
 
     def skip_trimmed(self, message: regions_pb2.JournalMessage) -> None:
         """Continue the copy where the leader's begins, after the voter has rejected the Append in this message.

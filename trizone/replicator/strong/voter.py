@@ -183,7 +183,7 @@ class JournalVoter:
             full = [self._log.is_full, *(each.is_full for each in followers if now - each.confirmed_at < TIMING.lease)]
             self.lacks_room = any(full) and full.count(False) < 2  # two of three are a majority
             self._beat(now)
-        self._log.trim()
+        self._log.tick()
 
     def receive(self, message: regions_pb2.JournalMessage) -> None:
         """Handle a message from another region."""
