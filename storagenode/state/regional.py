@@ -123,9 +123,9 @@ class Regional:
         if write.from_journal:
             outcome = _Outcome([self._accept_ordered(row, table, wall_ms, position) for row in rows])
         else:
-            outcome = self._resolve(
-                rows, table, wall_ms, position, self._items.clock.floor if write.checks_floor else 0
-            )
+            floor = self._items.clock.floor
+            is_checked = write.checks_floor and write.delivered < floor
+            outcome = self._resolve(rows, table, wall_ms, position, floor if is_checked else 0)
         taken = write.position
         if outcome.blocked_at:
             taken = max(accepted, outcome.blocked_at - 1)

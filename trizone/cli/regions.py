@@ -42,7 +42,10 @@ def define_regions(regions: Parser) -> None:
     trust = regions.add_subcommand("trust", "release a held link, by naming the region whose items are right", _trust)
     trust.add_argument("table", help="the global table's name")
     trust.add_argument(
-        "trusted", metavar="region", nargs="+", help="an undecided item stays if one of these regions has it"
+        "trusted",
+        metavar="region",
+        nargs="+",
+        help="an undecided item stays if this region has it; name all to keep every item",
     )
     rejoin = regions.add_subcommand("rejoin", "join the regions of a dissolved global table again", _rejoin)
     rejoin.add_argument("table", help="the global table's name")

@@ -145,7 +145,7 @@ class RegionApplier:
             rows = tombstones_for(rows)
         # An older release knows no mode, and compares whatever state the link is in.
         checks_floor = request.mode != _Mend.COPY or entry.link.state != "INTACT"
-        doubted = await self._write(table, entry, rows, request.read_ms, reply, checks_floor=checks_floor)
+        doubted = await self._write(table, entry, rows, request, reply, checks_floor=checks_floor)
         kept = []
         for row, horizon in doubted:
             match judge(row, table, entry, horizon) if request.mode == _Mend.JUDGE else MissingRow.UNDECIDED:
@@ -155,7 +155,7 @@ class RegionApplier:
                     reply.deleted.append(row.key)
                 case MissingRow.UNDECIDED:
                     reply.undecided += 1
-        await self._write(table, entry, kept, request.read_ms, reply, checks_floor=False)
+        await self._write(table, entry, kept, request, reply, checks_floor=False)
         return reply
 
     async def _write(
@@ -163,7 +163,7 @@ class RegionApplier:
         table: Table,
         entry: RegionReplica,
         rows: _Rows,
-        read_ms: int,
+        request: regions_pb2.MendRequest,
         reply: regions_pb2.MendReply,
         *,
         checks_floor: bool,
@@ -171,11 +171,16 @@ class RegionApplier:
         """Write those of a comparison's rows that win, and count them in `reply`.
 
         Returns the rows below their partition's floor, each with its horizon.
-        `read_ms` is when the rows were read. Storage nodes refuse old reads, which could bring a deleted item back.
         """
         number = checked_number(self._catalog.topology, entry)
         writes = [
-            storage_pb2.RegionalWrite(rows=group, read_ms=read_ms, number=number, checks_floor=checks_floor)
+            storage_pb2.RegionalWrite(
+                rows=group,
+                read_ms=request.read_ms,
+                delivered=request.delivered,
+                number=number,
+                checks_floor=checks_floor,
+            )
             for group in by_partition(self._requests.topology, table, rows)
         ]
         if not writes:

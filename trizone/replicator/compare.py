@@ -59,7 +59,7 @@ class Purpose(Enum):
     SCRUB = auto()
     """Periodically, after a region has left, and for `trizone regions compare`. Changes in flight also cause
     differences, so these are rechecked after a pause, and only the repair of a delivered write is logged as an error.
-    An item below the floor is copied only while all links are intact."""
+    An item below the floor is copied only if every region has received all deletes up to the floor."""
     REFILL = auto()
     """A link had a gap, or a region went back. `missing_rows.py` decides about the items below the floor."""
     PASS_ON = auto()
@@ -151,8 +151,6 @@ class Comparer:
         if differing := await self._differing_ranges(run, small, tombstones=False):
             with contextlib.suppress(ApiError):
                 run.delivered = await self._delivered_stamp(table)
-            if run.delivered:
-                run.mode = _Mend.COPY
             # Tombstones go first, so an item that one of them supersedes is gone before the items are sent.
             await self._mend_ranges(run, [range_ for range_, _ in differing], (True, False))
 
@@ -243,7 +241,8 @@ class Comparer:
         """Write rows in one region. Return how many won, and those that count as deleted there. Raises PeerError."""
         won, deleted, delays = 0, [], iter(RETRY_DELAYS_S)
         while rows:
-            reply = await self._call(side, "Mend", _Mend(rows=rows, read_ms=read_ms, mode=mode), regions_pb2.MendReply)
+            request = _Mend(rows=rows, read_ms=read_ms, mode=mode, delivered=run.delivered)
+            reply = await self._call(side, "Mend", request, regions_pb2.MendReply)
             won += reply.won
             if reply.undecided:
                 run.result.undecided[side.name.region] += reply.undecided

@@ -69,6 +69,8 @@ class LinkRepairs:
         if unknown := sorted(set(trusted) - {table.region, *others}):
             regions = ", ".join(sorted((table.region, *others)))
             raise validation(f"{unknown[0]} is none of the regions of table {table.name} ({regions})")
+        if 1 < len(set(trusted)) <= len(others):  # one link would remove an item that another is to keep
+            raise validation(f"Only one region of table {table.name} can be trusted, or all of them")
         return table, [region for region in others if region in self._remote_tables and self._heals(region)]
 
     def _plan_rejoin(self, table: Table) -> tuple[Table, list[str]]:

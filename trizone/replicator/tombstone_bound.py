@@ -77,6 +77,8 @@ class TombstoneBound:
             progress.measure_at = now + REST_FACTOR * (self._clock.boottime() - now)
             progress.is_exceeded |= has_too_many
             for entry in receiving_regions(table) if has_too_many else ():
+                if entry.link.state == "INTACT" and not self._catalog.topology.enabled(Feature.HEALING_LINKS):
+                    continue  # a region of an older release can still catch up, but could not be refilled
                 is_silent = now - progress.silent_since.get(entry.region, now) >= self._patience_s
                 if is_silent or entry.link.state in ("BROKEN", "HELD"):
                     await change_link(self._catalog, table, entry, partial(self._given_up, 0))

@@ -209,7 +209,7 @@ class _Run:
             self.decided |= set.union(*keys) - set.intersection(*keys)
             self.tally.events["held"] += 1
             ends = next((a, b) for a in table.names for b in table.names if a != b and table.link(a, b).state == "HELD")
-            await table.repair(self.random.choice(table.names), *self.random.sample(ends, self.random.choice((1, 2))))
+            await table.repair(self.random.choice(table.names), *self.random.choice((ends[:1], ends[1:], table.names)))
             await until(lambda: not table.is_held(), 5.0, 0.5)
         raise AssertionError("links are held again and again")
 

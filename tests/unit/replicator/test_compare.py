@@ -213,3 +213,12 @@ async def test_an_older_release_revives_nothing_over_a_broken_link() -> None:
     rows = [storage_pb2.RegionalRow(key=key(f"k{n}", 1), body=b"{}", size=2, stamp=n, region=WEST) for n in (5, 6)]
     await OneOther(east).applier.mend(regions_pb2.MendRequest(table=FROM_WEST, rows=rows, read_ms=NOW_MS))
     assert list(east.rows()) == [key("k6", 1)]
+
+
+@pytest.mark.parametrize(("floor", "copied"), [(1 << 63, 1), ((1 << 63) + 1, 0)])
+async def test_a_scrub_copies_below_the_floor_only_if_all_regions_have_its_deletes(floor, copied) -> None:
+    east, west = Region(EAST, 1), Region(WEST, 1)
+    west.put("a")
+    east.leaders[1].partition.items.clock.raise_floor(floor)
+    await compare(east, west)
+    assert len(east.rows()) == copied

@@ -225,7 +225,7 @@ class RowsReply(_message.Message):
     def __init__(self, rows: _Optional[_Iterable[_Union[_storage_pb2.RegionalRow, _Mapping]]] = ..., after: _Optional[bytes] = ..., read_ms: _Optional[int] = ..., error: _Optional[str] = ...) -> None: ...
 
 class MendRequest(_message.Message):
-    __slots__ = ("table", "rows", "read_ms", "mode")
+    __slots__ = ("table", "rows", "read_ms", "mode", "delivered")
     class Mode(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
         __slots__ = ()
         COPY: _ClassVar[MendRequest.Mode]
@@ -240,11 +240,13 @@ class MendRequest(_message.Message):
     ROWS_FIELD_NUMBER: _ClassVar[int]
     READ_MS_FIELD_NUMBER: _ClassVar[int]
     MODE_FIELD_NUMBER: _ClassVar[int]
+    DELIVERED_FIELD_NUMBER: _ClassVar[int]
     table: TableName
     rows: _containers.RepeatedCompositeFieldContainer[_storage_pb2.RegionalRow]
     read_ms: int
     mode: MendRequest.Mode
-    def __init__(self, table: _Optional[_Union[TableName, _Mapping]] = ..., rows: _Optional[_Iterable[_Union[_storage_pb2.RegionalRow, _Mapping]]] = ..., read_ms: _Optional[int] = ..., mode: _Optional[_Union[MendRequest.Mode, str]] = ...) -> None: ...
+    delivered: int
+    def __init__(self, table: _Optional[_Union[TableName, _Mapping]] = ..., rows: _Optional[_Iterable[_Union[_storage_pb2.RegionalRow, _Mapping]]] = ..., read_ms: _Optional[int] = ..., mode: _Optional[_Union[MendRequest.Mode, str]] = ..., delivered: _Optional[int] = ...) -> None: ...
 
 class MendReply(_message.Message):
     __slots__ = ("won", "lost", "error", "deleted", "undecided", "locked")

@@ -534,7 +534,7 @@ class TransactGet(_message.Message):
     def __init__(self, gets: _Optional[_Iterable[_Union[Get, _Mapping]]] = ..., versions_only: bool = ...) -> None: ...
 
 class RegionalWrite(_message.Message):
-    __slots__ = ("life", "source", "position", "rows", "read_ms", "from_journal", "number", "attestations", "checks_floor")
+    __slots__ = ("life", "source", "position", "rows", "read_ms", "from_journal", "number", "attestations", "checks_floor", "delivered")
     LIFE_FIELD_NUMBER: _ClassVar[int]
     SOURCE_FIELD_NUMBER: _ClassVar[int]
     POSITION_FIELD_NUMBER: _ClassVar[int]
@@ -544,6 +544,7 @@ class RegionalWrite(_message.Message):
     NUMBER_FIELD_NUMBER: _ClassVar[int]
     ATTESTATIONS_FIELD_NUMBER: _ClassVar[int]
     CHECKS_FLOOR_FIELD_NUMBER: _ClassVar[int]
+    DELIVERED_FIELD_NUMBER: _ClassVar[int]
     life: int
     source: int
     position: int
@@ -553,7 +554,8 @@ class RegionalWrite(_message.Message):
     number: int
     attestations: _containers.RepeatedCompositeFieldContainer[Attestation]
     checks_floor: bool
-    def __init__(self, life: _Optional[int] = ..., source: _Optional[int] = ..., position: _Optional[int] = ..., rows: _Optional[_Iterable[_Union[RegionalRow, _Mapping]]] = ..., read_ms: _Optional[int] = ..., from_journal: bool = ..., number: _Optional[int] = ..., attestations: _Optional[_Iterable[_Union[Attestation, _Mapping]]] = ..., checks_floor: bool = ...) -> None: ...
+    delivered: int
+    def __init__(self, life: _Optional[int] = ..., source: _Optional[int] = ..., position: _Optional[int] = ..., rows: _Optional[_Iterable[_Union[RegionalRow, _Mapping]]] = ..., read_ms: _Optional[int] = ..., from_journal: bool = ..., number: _Optional[int] = ..., attestations: _Optional[_Iterable[_Union[Attestation, _Mapping]]] = ..., checks_floor: bool = ..., delivered: _Optional[int] = ...) -> None: ...
 
 class RegionalRow(_message.Message):
     __slots__ = ("key", "body", "deleted", "size", "stamp", "region", "position", "receipt")
