@@ -156,6 +156,10 @@ class Feature(IntEnum):
     REGIONAL entries, and `link` in a table's replicas. A region begins with its required level, and a link once both
     its regions have it."""
 
+    RECOVERIES = 42
+    """Nodes carry out the catalog's orders to force a survivor, and log the RECOVERED entry. This concerns one region
+    alone, so it begins with the required level."""
+
 
 SUPPORTED_LEVEL = int(max(Feature))
 """The highest level that this version can read."""

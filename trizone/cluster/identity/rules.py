@@ -24,6 +24,7 @@ class RefusalCause(StrEnum):
     CLONE = "clone"
     REPLACED = "replaced"
     TOO_OLD = "too-old"
+    LOST = "lost"
 
 
 _CLUSTER = attrgetter("cluster_id", "fork", "launch", "history")
@@ -46,6 +47,7 @@ REMEDIES = {
         f"If the whole cluster is a copy, {_FORK}."
     ),
     RefusalCause.REPLACED: "Leave the caller stopped, or start it on an empty data directory and under another name.",
+    RefusalCause.LOST: "The caller sets its data aside, and joins as a new process at its next start.",
     RefusalCause.TOO_OLD: f"Upgrade it. If its cluster is a copy, {_FORK}.",
 }
 
