@@ -116,7 +116,7 @@ class NodeEvents:
         """Go on with the split that has closed this replica, and report it while its children still depend on it."""
         self._participants.of(hosted).wake()
         self._coordinator.consider(hosted)
-        if not hosted.children_durable:
+        if not hosted.splitting.children_durable:
             self._reports.touch(hosted.partition_id)
             self._session.changed()
 

@@ -102,9 +102,9 @@ def _split_report(hosted: HostedReplica) -> node_pb2.SplitReport | None:
         deferred = committed_seal(hosted.partition)  # committed, but not applied yet
         if deferred is not None:
             return node_pb2.SplitReport(split=split_to_wire(deferred.split))
-        return hosted.split_report
+        return hosted.splitting.report
     report = node_pb2.SplitReport(split=split_to_wire(seal.split), sealed_at=seal.position)
-    report.retirable = hosted.split_report is not None and hosted.split_report.retirable
+    report.retirable = hosted.splitting.report is not None and hosted.splitting.report.retirable
     for each in seal.founders:
         report.members.add(node=each.node, left=each.children[0], right=each.children[1], log_only=each.log_only)
     return report

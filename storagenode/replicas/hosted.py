@@ -17,7 +17,7 @@ from functools import partial
 from weakref import WeakSet
 
 from trizone.cluster.key_range import ALL_KEYS
-from trizone.cluster.wire import common_pb2, node_pb2
+from trizone.cluster.wire import common_pb2
 from trizone.dynamo.codec import CorruptItem
 from trizone.dynamo.table import Table
 from trizone.replication.effects import NOTHING, Effects
@@ -31,6 +31,7 @@ from trizone.storagenode.replicas.context import ReplicaContext, ReplicaEvents
 from trizone.storagenode.replicas.health import WHOLE, Damage, Event, Reached, Rebuilt, ReplicaHealth, step
 from trizone.storagenode.replicas.pending_answers import PendingAnswers
 from trizone.storagenode.replicas.replacing.state import StoreState
+from trizone.storagenode.replicas.split_progress import SplitProgress
 from trizone.storagenode.space.applying import apply_entries
 from trizone.storagenode.space.disk_space import RETRY_SECONDS
 from trizone.storagenode.state.commands.encrypted import encrypt_payload, is_encrypted, may_show_items
@@ -102,11 +103,7 @@ class HostedReplica:
         birth = self.partition.lineage.birth
         self.keys = ALL_KEYS if birth is None else birth.keys
         """The range of row keys. A split's child has it in its state; other partitions get it from the catalog."""
-        self.held: list[Callable[[], None]] | None = None
-        """While the leader seals the partition for a split: for each waiting request, the function that refuses it."""
-        self.split_report: node_pb2.SplitReport | None = None
-        self.children_durable = False
-        """Whether the children of this sealed replica no longer depend on it."""
+        self.splitting = SplitProgress()
         self.applying = ApplyQueue(store, self._write_to_store, self._applied_to, self._cannot_apply)
 
     def refusal(self, reason: common_pb2.Refusal.Reason, schema_version: int = 0) -> common_pb2.Refusal:
@@ -470,4 +467,4 @@ class HostedReplica:
     @property
     def owns_keys(self) -> bool:
         """Whether this replica serves, and its partition is neither sealed nor being sealed."""
-        return self.serving and self.held is None and self.partition.split is None
+        return self.serving and self.splitting.held is None and self.partition.split is None

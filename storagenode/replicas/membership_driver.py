@@ -82,7 +82,9 @@ class MembershipDriver:
             return True
         # The voters of a sealed partition hold the only durable state of its children, until those have snapshots.
         # `held` is set while the seal is being proposed, and `split` once it is applied.
-        is_splitting = hosted.held is not None or (hosted.partition.split is not None and not hosted.children_durable)
+        is_splitting = hosted.splitting.held is not None or (
+            hosted.partition.split is not None and not hosted.splitting.children_durable
+        )
         if hosted.locked:  # a seal may be among its deferred or uncommitted entries
             is_splitting |= (
                 bool(record.split or committed_seal(hosted.partition)) or record.state is PartitionState.SEALED

@@ -167,9 +167,11 @@ class Dispatcher:
         kind = kind_of(request)
         if kind.reads and hosted.applying.entries:
             hosted.applying.flush()  # committed entries are applied lazily, and a read must see them
-        if hosted.held is not None:  # a split is sealing the partition; afterwards the refusal can name its children
-            if len(hosted.held) < SPLIT_HELD_MAX and request.ByteSize() <= SPLIT_HELD_BYTES_MAX:
-                hosted.held.append(partial(refuse_after_split, hosted, request, responder))
+        if (
+            hosted.splitting.held is not None
+        ):  # a split is sealing the partition; afterwards the refusal can name its children
+            if len(hosted.splitting.held) < SPLIT_HELD_MAX and request.ByteSize() <= SPLIT_HELD_BYTES_MAX:
+                hosted.splitting.held.append(partial(refuse_after_split, hosted, request, responder))
             else:
                 refuse_after_split(hosted, request, responder)
         elif self._space.short and hosted.out_of_space and hosted.replica.leader not in (0, hosted.replica.replica):

@@ -200,6 +200,5 @@ def _founders(hosted: HostedReplica, split: Split) -> tuple[Founder, ...]:
 
 def _report(hosted: HostedReplica, report: SplitReport | None) -> None:
     """Set what the next periodic report to auto-admin says about the split. None clears it."""
-    if report != hosted.split_report:
-        hosted.split_report = report
+    if hosted.splitting.set_report(report):
         hosted.touch()

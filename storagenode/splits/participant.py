@@ -77,7 +77,7 @@ class Participant:
     @property
     def bytes_to_write(self) -> int:
         """The disk space that the split will still take."""
-        if self.hosted.dropped or self.hosted.children_durable:
+        if self.hosted.dropped or self.hosted.splitting.children_durable:
             return 0
         live = self.hosted.store.space().live
         if self._copy is not None:
@@ -129,8 +129,9 @@ class Participant:
         if seal is None or any(map(self.will_endow, children)):
             await self._attempt(self._copy_halves())
             return
-        hosted.children_durable = not self._children.unopened(hosted, seal) and await release.secure(children)
-        if not hosted.children_durable:
+        are_durable = not self._children.unopened(hosted, seal) and await release.secure(children)
+        hosted.splitting.note_children(are_durable=are_durable)
+        if not are_durable:
             await asyncio.sleep(RETRY_SECONDS)
         elif hosted.partition.lineage.released_at:
             if not await release.shrink_snapshot(hosted):

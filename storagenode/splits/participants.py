@@ -51,7 +51,7 @@ class Participants:
 
     def expects(self, partition: int) -> bool:
         """Whether this child is about to open here."""
-        plans = [each.plan for each in self._running.values() if not each.hosted.children_durable]
+        plans = [each.plan for each in self._running.values() if not each.hosted.splitting.children_durable]
         return any(plan is not None and partition in plan.split.children for plan in plans)
 
     def will_endow(self, child: HostedReplica) -> bool:

@@ -5,7 +5,7 @@ streams and indexes still read its *change rows*, the record of its writes. So i
 those rows and its metadata. `lineage.released_at` is the log position at which it did so, or 0 before that.
 
 `participant.py` calls `secure`, `shrink_store` and `shrink_snapshot` in this order, each until it succeeds. It keeps
-the result of `secure` in `parent.children_durable`.
+the result of `secure` in `parent.splitting.children_durable`.
 """
 
 from __future__ import annotations
@@ -48,7 +48,7 @@ class Release:
 
     async def shrink_store(self, parent: HostedReplica) -> None:
         """Replace the store with a copy of its metadata and change rows. Raises OSError, StoreError."""
-        assert parent.children_durable, "the only durable copy of the children's rows would be deleted"
+        assert parent.splitting.children_durable, "the only durable copy of the children's rows would be deleted"
         destination = Destination(parent.partition_id, parent.replica.replica, ALL_KEYS)
         async with self._copies.open(parent, [destination], KEPT) as copy:
             while not copy.rows.complete:
@@ -74,7 +74,9 @@ class Release:
 
     def is_complete(self, parent: HostedReplica) -> bool:
         """Whether the children are durable, and neither the store nor the snapshot holds their rows."""
-        return parent.children_durable and 0 < parent.partition.lineage.released_at < self._snapshot_position(parent)
+        return parent.splitting.children_durable and 0 < parent.partition.lineage.released_at < self._snapshot_position(
+            parent
+        )
 
     def _snapshot_position(self, hosted: HostedReplica) -> int:
         """Return the position of the newest snapshot that the log has recorded; 0 if there is none."""

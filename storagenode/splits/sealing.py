@@ -42,12 +42,16 @@ class Sealing:
 
         Reads wait too: once the entry is committed, the children may accept writes on other nodes.
         """
-        began, replica = self._clock.boottime(), hosted.replica
+        replica = hosted.replica
         assert hosted.owns_keys, "only a serving leader seals, and only once"
         assert (command.position, command.epoch) == (hosted.next_position, replica.epoch), "a seal names its own entry"
         assert command.founder(command.leader) is not None, "the children's first leader is among their founders"
         assert command.keys.can_cut(command.split.cut), "each child gets some of the keys"
-        hosted.held = []  # while this is a list, the dispatcher adds a function for each request, which refuses it
+        with hosted.splitting.holding_requests():
+            await self._propose_and_wait(hosted, command)
+
+    async def _propose_and_wait(self, hosted: HostedReplica, command: SealCommand) -> None:
+        began, replica = self._clock.boottime(), hosted.replica
         hosted.propose(encode_seal(command))
         while replica.role == "leader" and replica.epoch == command.epoch:
             # `split` is set once the seal is applied. A locked replica lacks the encryption keys to apply it.
@@ -59,9 +63,6 @@ class Sealing:
             pause_ms = 1000 * (self._clock.boottime() - began)
             left, right = command.split.children
             _log.info("partition %d split into %d and %d after %d ms", hosted.partition_id, left, right, pause_ms)
-        held, hosted.held = hosted.held, None
-        for refuse in held:
-            refuse()
 
     async def _await_children(self, command: SealCommand) -> None:
         """Wait until both children lead on this node and hold their leases, for at most `HOLD_SECONDS`."""

@@ -73,7 +73,7 @@ class Overlap:
         real = getattr(owner, name)
 
         def gated(*arguments, **options):
-            if self.gate.held is None and (cause != "parent" or self.hosted.children_durable):
+            if self.gate.held is None and (cause != "parent" or self.hosted.splitting.children_durable):
                 self.gate.pass_through()
             return real(*arguments, **options)
 

@@ -51,14 +51,14 @@ def test_all_nodes_crash(step, power_lost):
         await order(made, parent)
         reached = {
             "copying": lambda: hosted.partition.observers,
-            "proposed": lambda: hosted.held is not None,
+            "proposed": lambda: hosted.splitting.held is not None,
             "children written": lambda: hosted.partition.split,
             "released": lambda: hosted.partition.lineage.released_at,
         }
         assert await until(reached[step], step=0.002), describe(made.cluster)
         if step == "children written":
             await made.write(8)
-            assert not any(each.children_durable for each in replicas(made, parent))
+            assert not any(each.splitting.children_durable for each in replicas(made, parent))
         await asyncio.gather(*(node.crash(power_lost=power_lost) for node in made.cluster.nodes))
         for node in made.cluster.nodes:
             node.start()
@@ -122,8 +122,8 @@ def test_a_split_waits_for_disk_space_and_names_the_node():
         tight.disk.fill(tight.node.settings.disk_reserve_bytes + 100_000)
         assert await until(lambda: tight.node.space.free < 1 << 39, step=0.002), describe(made.cluster)
         await order(made, parent)
-        assert await until(lambda: leader(made, parent).split_report, step=0.002), describe(made.cluster)
-        assert leader(made, parent).split_report.obstacle.startswith(f"Node {tight.name} lacks disk space")
+        assert await until(lambda: leader(made, parent).splitting.report, step=0.002), describe(made.cluster)
+        assert leader(made, parent).splitting.report.obstacle.startswith(f"Node {tight.name} lacks disk space")
         assert not await until(lambda: any(each.partition.observers for each in replicas(made, parent)), 3)
         tight.disk.capacity = None
         await finished(made, parent)

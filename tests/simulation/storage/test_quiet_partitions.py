@@ -36,7 +36,7 @@ def remembered(world):
 async def split(world):
     parent = replicas(world)[0]
     await order_split(world.cluster, "job", parent.table_id, parent.partition_id, b"")
-    assert await until(lambda: parent.children_durable, 30)
+    assert await until(lambda: parent.splitting.children_durable, 30)
 
 
 async def cut_power(world):

@@ -7,8 +7,8 @@ async def test_each_watchlist_has_what_it_keeps_and_each_touched_replica_once():
     node = LoneNode()
     replicas = node.replicas
     for id_ in (1, 2, 3):
-        node.follower(id_).children_durable = id_ == 2
-    marked = replicas.watchlist(lambda hosted: hosted.children_durable)
+        node.follower(id_).splitting.children_durable = id_ == 2
+    marked = replicas.watchlist(lambda hosted: hosted.splitting.children_durable)
     other = replicas.watchlist(lambda _: False)
 
     def twice(watchlist):
@@ -16,7 +16,7 @@ async def test_each_watchlist_has_what_it_keeps_and_each_touched_replica_once():
 
     assert twice(marked) == [[1, 2, 3], [2]]
     assert twice(other) == [[1, 2, 3], []]
-    replicas.open[3].children_durable = True
+    replicas.open[3].splitting.children_durable = True
     del replicas.open[2]
     replicas.touched.update({1, 2, 3})
     assert twice(marked) == [[1, 3], [3]]
