@@ -96,8 +96,7 @@ class NodeEvents:
         if not (hosted.dropped or may_wait):
             self._elections.after_surge(self._session.changed)
         if hosted.replica.role == "leader":
-            self.elections_won += hosted.replica.epoch != hosted.led_epoch  # count each epoch once
-            hosted.led_epoch = hosted.replica.epoch
+            self.elections_won += hosted.note_leadership()
             self._coordinator.consider(hosted)
             if not may_wait:
                 self._elections.beat_soon()

@@ -12,24 +12,28 @@ store is damaged or being rebuilt.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
 from functools import partial
 from weakref import WeakSet
 
-from trizone.cluster.key_range import ALL_KEYS
+from trizone.cluster.key_range import ALL_KEYS, KeyRange
+from trizone.cluster.runtime.executor import BlockingExecutor
 from trizone.cluster.wire import common_pb2
 from trizone.dynamo.codec import CorruptItem
 from trizone.dynamo.table import Table
 from trizone.replication.effects import NOTHING, Effects
+from trizone.replication.membership import Membership
 from trizone.replication.messages import Append, AppendReply, Entry, Message, VoteRequest
 from trizone.replication.node.freshness import Freshness
 from trizone.replication.replica import Replica
 from trizone.storagenode.core.log_errors import LogContradicted, LogCorrupt, LogTrimmed
-from trizone.storagenode.core.store_errors import DAMAGE, StoreBroken, StoreFull, StoreLocked
+from trizone.storagenode.core.store_errors import DAMAGE, StoreBroken, StoreError, StoreFull, StoreLocked
 from trizone.storagenode.replicas.apply_queue import ApplyQueue
 from trizone.storagenode.replicas.context import ReplicaContext, ReplicaEvents
 from trizone.storagenode.replicas.health import WHOLE, Damage, Event, Reached, Rebuilt, ReplicaHealth, step
 from trizone.storagenode.replicas.pending_answers import PendingAnswers
+from trizone.storagenode.replicas.replacing.causes import Cause
 from trizone.storagenode.replicas.replacing.state import StoreState
 from trizone.storagenode.replicas.split_progress import SplitProgress
 from trizone.storagenode.space.applying import apply_entries
@@ -40,7 +44,9 @@ from trizone.storagenode.state.locked import LockedMachine, committed_seal
 from trizone.storagenode.state.partition import PartitionMachine
 from trizone.storagenode.state.writes.deduplication import IdReader
 from trizone.storagenode.storage.encrypted_rows import ReplicaKeys
-from trizone.storagenode.storage.store import Store
+from trizone.storagenode.storage.snapshot_manifest import Manifest
+from trizone.storagenode.storage.stop_files import discard_unsynced
+from trizone.storagenode.storage.store import Store, Stores
 
 Refusal = common_pb2.Refusal
 LOAD_BYTES = 1 << 20
@@ -156,6 +162,48 @@ class HostedReplica:
         self.change_health(Rebuilt(self.replica.epoch_at(self.replica.commit) or 0, self.replica.commit))
         self._replace_machine(parent, ids)
 
+    def await_snapshot(self, cause: Cause) -> None:
+        """Begin to wait for the restore of the replica's own snapshot, or for a peer's."""
+        self.store_state = self.store_state.wait_for(cause)
+
+    def stop_awaiting(self, cause: Cause) -> None:
+        """End the wait for a snapshot, with or without success."""
+        self.store_state = self.store_state.stop_waiting(cause)
+
+    @contextmanager
+    def replacing_store(self, cause: Cause) -> Iterator[None]:
+        """Mark the block as a replacement of the store that holds the node's lock."""
+        self.store_state = self.store_state.begin(cause)
+        try:
+            yield
+        finally:
+            self.store_state = self.store_state.end()
+
+    def record_snapshot(self, manifest: Manifest) -> None:
+        """Record a peer's snapshot in the log. The replica has no state until that snapshot is swapped in."""
+        self.store_state = self.store_state.record()
+        self.lose_state()  # a leader steps down, since its new machine would not know the writes in flight
+        membership = Membership.decode(manifest.membership)
+        self.perform(self.replica.snapshots.install(manifest.position, manifest.epoch, membership))
+
+    def swap_store(self, cause: Cause, swap: Callable[[Store], None]) -> None:
+        """Have `swap` give the store its new contents. If it raises, the replica is unchanged."""
+        swapped = self.store_state.swap(cause)
+        swap(self.store)
+        self.store_state = swapped
+
+    async def discard_after_failed_sync(self, error: StoreError, stores: Stores, executor: BlockingExecutor) -> None:
+        """Discard the store, whose pages the kernel may have dropped, and raise StoreBroken to stop the node.
+
+        The next start rebuilds the store. Does nothing if a drop explains the error.
+        """
+        if self.dropped:
+            return
+        self.has_failed_sync = True
+        self.store.close()
+        discard = partial(discard_unsynced, stores, self.partition_id, self.replica.replica, error)
+        raise await executor.run(discard) from error
+
     def change_health(self, event: Event) -> None:
         """Take one step of the health's state machine."""
         self.set_health(step(self.health, event))
@@ -228,6 +276,15 @@ class HostedReplica:
             self.table_id = table_id
             self.meter = self.partition.items.meter = self._context.meters.of(self.partition_id, table_id)
         self.nodes.update(nodes)
+
+    def learn_range(self, keys: KeyRange) -> None:
+        """Record the partition's range of row keys from the catalog."""
+        self.keys = keys
+
+    def note_leadership(self) -> bool:
+        """Record that the replica leads its present epoch, and return whether that is news."""
+        before, self.led_epoch = self.led_epoch, self.replica.epoch
+        return before != self.led_epoch
 
     def node_of(self, replica: int) -> int:
         """Return the node that holds this replica id, or 0 if that is not known."""

@@ -159,7 +159,7 @@ class Replicas:
                 store = self._starter.open(*ids)
         is_lost = plan.restored is not None or not store.applied().position
         if plan.cause is Cause.POSTPONED:
-            hosted.store_state = hosted.store_state.wait_for(Cause.POSTPONED)
+            hosted.await_snapshot(Cause.POSTPONED)
             hosted.lose_state()
         elif hosted.replica.lacks_state and is_young and is_lost and plan.restored is None:
             _log.info("partition %d gets its first state from its parent or its leader", found.partition)
@@ -204,7 +204,7 @@ class Replicas:
         for member in partition.replicas if place is not None or hosted is not None else ():
             self._peers.meet(member.node)
         if hosted is not None:
-            hosted.keys = partition.keys
+            hosted.learn_range(partition.keys)
             hosted.learn(partition.table, {member.replica: member.node for member in partition.replicas})
             if (table := topology.table(partition.table)) is not None:
                 hosted.want_schema(table)
@@ -481,7 +481,7 @@ class Replicas:
         table_id = 0 if partition is None else partition.table
         hosted = HostedReplica(self._context, self._events, partition_id, table_id, replica, store, nodes)
         if partition is not None:
-            hosted.keys = partition.keys
+            hosted.learn_range(partition.keys)
         self._hosted[partition_id] = hosted
         hosted.touch()
         self._events.watch(hosted)

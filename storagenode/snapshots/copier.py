@@ -37,7 +37,6 @@ from trizone.storagenode.storage.memory_store import MemoryStore
 from trizone.storagenode.storage.row_sums import RowWalk
 from trizone.storagenode.storage.snapshot_folder import Snapshot, SnapshotCorrupt, SnapshotReader, SnapshotWriter
 from trizone.storagenode.storage.snapshot_manifest import CHUNK_BYTES, Manifest
-from trizone.storagenode.storage.stop_files import discard_unsynced
 from trizone.storagenode.storage.store import (
     SYNC_BYTES,
     Restoration,
@@ -260,13 +259,8 @@ class SnapshotCopier:
         """Sync the store. If that fails, discard it and raise, so that the next start rebuilds it."""
         try:
             await self._executor.run(hosted.store.sync)
-        except (StoreBroken, StoreFull) as error:  # after a failed sync the kernel may have dropped the pages
-            if hosted.dropped:
-                return
-            hosted.has_failed_sync = True
-            hosted.store.close()
-            discard = partial(discard_unsynced, self._stores, hosted.partition_id, hosted.replica.replica, error)
-            raise await self._executor.run(discard) from error
+        except (StoreBroken, StoreFull) as error:
+            await hosted.discard_after_failed_sync(error, self._stores, self._executor)
 
     async def restore(self, hosted: HostedReplica, snapshot: Snapshot, *, verifies: bool = True) -> Staged:
         """Build a store from a snapshot at the node's rate limit, and verify its rows if the keys are at hand.

@@ -197,7 +197,7 @@ class Installer:
         return False
 
     async def _fetch_and_install(self, hosted: HostedReplica, fetch: _Fetch) -> None:
-        hosted.store_state = hosted.store_state.wait_for(Cause.PEER)
+        hosted.await_snapshot(Cause.PEER)
         try:
             if (snapshot := await self._fetch(hosted, fetch)) is None:
                 return
@@ -209,7 +209,7 @@ class Installer:
                 await self._call(hosted, fetch.asked_node, report)
                 raise
         finally:
-            hosted.store_state = hosted.store_state.stop_waiting(Cause.PEER)
+            hosted.stop_awaiting(Cause.PEER)
             fetch.reserved_bytes = 0
 
     async def _pause(self, hosted: HostedReplica, fetch: _Fetch, seconds: float) -> None:

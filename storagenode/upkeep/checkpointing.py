@@ -12,7 +12,6 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable
 from dataclasses import dataclass
-from functools import partial
 from typing import Final
 
 from trizone.storagenode.core.store_errors import StoreBroken, StoreFull
@@ -20,7 +19,6 @@ from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.storage.checkpoints.keeping import Checkpoints
 from trizone.storagenode.storage.checkpoints.schedule import CheckpointStep, Schedule, Unsaved
-from trizone.storagenode.storage.stop_files import discard_unsynced
 
 CHECK_INTERVAL_S: Final = 0.2
 ENTRIES_PER_CHECK: Final = 16
@@ -146,11 +144,7 @@ class Checkpointing:
             if not hosted.dropped:
                 self._retry_later(hosted)
         except StoreBroken as error:
-            if not hosted.dropped:
-                hosted.has_failed_sync = True
-                hosted.store.close()
-                discard = partial(discard_unsynced, parts.stores, hosted.partition_id, hosted.replica.replica, error)
-                raise await parts.executor.run(discard) from error
+            await hosted.discard_after_failed_sync(error, parts.stores, parts.executor)
 
 
 def _is_unsaved(hosted: HostedReplica) -> bool:

@@ -48,7 +48,7 @@ async def _attempt(parts: NodeParts, copier: SnapshotCopier, hosted: HostedRepli
         if _awaits(hosted):
             await parts.executor.run(partial(reject_snapshot, parts.folder, snapshot, error))
     if _awaits(hosted):  # a successful swap ends the wait, so the snapshot was of no use
-        hosted.store_state = hosted.store_state.stop_waiting(Cause.POSTPONED)
+        hosted.stop_awaiting(Cause.POSTPONED)
         if choose_sources(Offers(hosted.replica.first_position, hosted.store.applied().position)):
             hosted.state_restored()  # the log reaches back far enough to be replayed into the present store
         else:

@@ -19,7 +19,6 @@ from functools import partial
 from typing import Final
 
 from trizone.cluster.runtime.executor import BlockingExecutor
-from trizone.replication.membership import Membership
 from trizone.storagenode.core.store_errors import DAMAGE, is_out_of_space
 from trizone.storagenode.replicas.flusher import Flusher
 from trizone.storagenode.replicas.hosted import HostedReplica
@@ -83,11 +82,8 @@ class Replacer:
         async with self.lock:
             if not _is_wanted(hosted, replacement):
                 return False
-            hosted.store_state = hosted.store_state.begin(replacement.cause)
-            try:
+            with hosted.replacing_store(replacement.cause):
                 return await self._build_and_swap(hosted, replacement)
-            finally:
-                hosted.store_state = hosted.store_state.end()
 
     async def _build_and_swap(self, hosted: HostedReplica, replacement: Replacement) -> bool:
         if replacement.size and not has_room(self._space, replacement.cause, replacement.size):
@@ -115,10 +111,7 @@ class Replacer:
 
     async def _record_and_swap(self, hosted: HostedReplica, manifest: Manifest, restoration: Restoration) -> bool:
         """Record a peer's snapshot in the log, durably, and swap. Return whether the replica is still there."""
-        hosted.store_state = hosted.store_state.record()
-        hosted.lose_state()  # a leader steps down, since its new machine would not know the writes in flight
-        membership = Membership.decode(manifest.membership)
-        hosted.perform(hosted.replica.snapshots.install(manifest.position, manifest.epoch, membership))
+        hosted.record_snapshot(manifest)
         await self._flusher.flushed()
         waited_s = 0.0
         with _without_way_back(hosted):
@@ -135,9 +128,7 @@ class Replacer:
         return False
 
     def _swap(self, hosted: HostedReplica, cause: Cause, restoration: Restoration) -> None:
-        swapped = hosted.store_state.swap(cause)
-        swap_in(self._space, cause, restoration, hosted.store)
-        hosted.store_state = swapped
+        hosted.swap_store(cause, partial(swap_in, self._space, cause, restoration))
 
 
 @contextmanager
