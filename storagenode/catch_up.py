@@ -11,6 +11,7 @@ from trizone.cluster.catalog.topology import MembershipChange, NodePlace, Partit
 from trizone.cluster.wire.common_pb2 import Refusal
 from trizone.storagenode.node import StorageNode
 from trizone.storagenode.replicas.hosted import HostedReplica
+from trizone.storagenode.replicas.states import ReplicaState
 
 
 def waiting_for(node: StorageNode) -> str:
@@ -28,9 +29,7 @@ def waiting_for(node: StorageNode) -> str:
         is_wanted = any(place.node in ids for place in partition.wanted_voters)
         if partition.state is not PartitionState.DROPPED and (is_wanted or _rejoins(partition, topology.nodes[own])):
             hosted = node.replicas.get(partition.id)
-            behind += (
-                hosted is None or not hosted.replica.in_sync(now) or not hosted.health.serves or _awaits_keys(hosted)
-            )
+            behind += hosted is None or not hosted.replica.in_sync(now) or _will_serve_later(hosted)
     return f"replicas that are not in sync: {behind}" if behind else ""
 
 
@@ -40,10 +39,12 @@ def _rejoins(partition: Partition, node: NodePlace) -> bool:
     return replaced is not None and replaced.node == node.id and not node.draining
 
 
-def _awaits_keys(hosted: HostedReplica) -> bool:
-    """Return whether the replica lacks encryption keys that the key service has not refused, so that they may come.
+def _will_serve_later(hosted: HostedReplica) -> bool:
+    """Return whether the replica is recovering, or lacks encryption keys that the key service has not refused.
 
-    The restart must wait for them: while that service is unreachable, the next node may be the last that has the keys
+    The restart must wait for such keys: while that service is unreachable, the next node may be the last that has the keys
     in memory.
     """
+    if ReplicaState.RECOVERING in hosted.states:
+        return True
     return hosted.locked and hosted.not_serving().reason != Refusal.KEY_REFUSED

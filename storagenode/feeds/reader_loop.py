@@ -239,7 +239,7 @@ class ReaderLoop:
     def _open(self, hosted: HostedReplica) -> _LedPartition | None:
         """Open and close feeds to match the replica's role and applied state. Return None if it has none to run."""
         led, state = self._led.get(hosted), hosted.partition.readers
-        should_run = hosted.serving and not hosted.dropped and bool(state)
+        should_run = hosted.serving and bool(state)
         if led is not None and (not should_run or led.epoch != hosted.replica.epoch):
             self._sync_readers(hosted, self._led.pop(hosted), NO_READERS)
             led = None

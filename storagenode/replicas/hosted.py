@@ -8,6 +8,8 @@ A write is added to `payloads`, proposed, and answered when it commits. The stor
 A *log replica* votes but stores no items. A split *seals* (closes) a partition and passes its keys to two *children*.
 *Readers* are the indexes, streams, other regions and archive that follow its changes. `health` is `WHOLE` unless the
 store is damaged or being rebuilt.
+
+Only this class assigns its fields. Others call its transitions, and ask it what its states allow (`states.py`).
 """
 
 from __future__ import annotations
@@ -36,6 +38,8 @@ from trizone.storagenode.replicas.pending_answers import PendingAnswers
 from trizone.storagenode.replicas.replacing.causes import Cause
 from trizone.storagenode.replicas.replacing.state import StoreState
 from trizone.storagenode.replicas.split_progress import SplitProgress
+from trizone.storagenode.replicas.states import FORBIDDEN_BY, Purpose, ReplicaState, health_states
+from trizone.storagenode.replicas.use import ReplicaUse
 from trizone.storagenode.space.applying import apply_entries
 from trizone.storagenode.space.disk_space import RETRY_SECONDS
 from trizone.storagenode.state.commands.encrypted import encrypt_payload, is_encrypted, may_show_items
@@ -111,6 +115,47 @@ class HostedReplica:
         """The range of row keys. A split's child has it in its state; other partitions get it from the catalog."""
         self.splitting = SplitProgress()
         self.applying = ApplyQueue(store, self._write_to_store, self._applied_to, self._cannot_apply)
+        self._states: frozenset[ReplicaState] = frozenset()
+        self.may_serve = False
+        """Whether the replica `allows` SERVE, as a plain attribute for the request path."""
+        self._update_states()
+
+    def allows(self, purpose: Purpose) -> bool:
+        """Return whether none of the replica's states forbids this purpose."""
+        return FORBIDDEN_BY[purpose].isdisjoint(self.states)
+
+    def begin_use(self, purpose: Purpose) -> ReplicaUse:
+        """Return a handle for work that spans an `await`. It is not valid while a state forbids the purpose."""
+        return ReplicaUse(self, purpose, self.partition)
+
+    @property
+    def states(self) -> frozenset[ReplicaState]:
+        """The states that the replica is in: those of its own transitions, and those of its Raft core."""
+        replica, states = self.replica, self._states
+        if self.dropped:
+            return states
+        if self.health.faults and self.health.has_intact_rows:
+            # Only its log is damaged, and its store may be the only state left. Snapshot files are named by position,
+            # and the repair downloads one at `health.covers` or later, so one below that cannot collide with it.
+            is_of_use = replica.first_position - 1 <= self.store.applied().position < self.health.covers
+            return states if is_of_use else states | {ReplicaState.EMPTY}
+        if replica.log_only:
+            states |= {ReplicaState.LOG_ONLY}
+        if replica.lacks_state:
+            states |= {ReplicaState.EMPTY}
+        if self.store_state.is_fetching or replica.wanted_snapshot is not None:
+            states |= {ReplicaState.FETCHING}
+        return states
+
+    def _update_states(self) -> None:
+        """Derive the states from the fields. Every transition that changes one of those calls this."""
+        states = health_states(self.health)
+        if self.has_failed_sync:
+            states.add(ReplicaState.CLOSED)
+        if self.locked:
+            states.add(ReplicaState.LOCKED)
+        self._states = frozenset({ReplicaState.DROPPED} if self.dropped else states)
+        self.may_serve = FORBIDDEN_BY[Purpose.SERVE].isdisjoint(self._states)
 
     def refusal(self, reason: common_pb2.Refusal.Reason, schema_version: int = 0) -> common_pb2.Refusal:
         """Return a refusal that names the leader's node and epoch, so that the router can retry there."""
@@ -134,8 +179,8 @@ class HostedReplica:
         It may if no other replica can lead and the store has every answered write.
         """
         self.applying.flush()
-        is_current = self.answers.released_up_to <= self.partition.applied.position and self.health.serves
-        return is_current and not self.locked and self.replica.may_read(self._context.clock.boottime())
+        is_current = self.answers.released_up_to <= self.partition.applied.position
+        return is_current and self.may_serve and self.replica.may_read(self._context.clock.boottime())
 
     def holds_lease(self) -> bool:
         """Return whether this replica is a serving leader and no other can lead."""
@@ -200,6 +245,7 @@ class HostedReplica:
         if self.dropped:
             return
         self.has_failed_sync = True
+        self._update_states()
         self.store.close()
         discard = partial(discard_unsynced, stores, self.partition_id, self.replica.replica, error)
         raise await executor.run(discard) from error
@@ -214,6 +260,7 @@ class HostedReplica:
         health = step(health, Reached(applied.epoch, applied.position))
         if health != self.health and not self.dropped:
             self.health = health
+            self._update_states()
             self._context.health_file.note(self.replica.replica, health)
             self.touch()
 
@@ -247,6 +294,7 @@ class HostedReplica:
             self.events.damaged(self, Damage.STORE, str(error))
             return
         self.locked = isinstance(self.partition, LockedMachine)
+        self._update_states()
         if self.locked:
             self.events.locked(self)
         if (birth := self.partition.lineage.birth) is not None:
@@ -293,6 +341,7 @@ class HostedReplica:
     def drop(self) -> None:
         """Drop the replica. It stops answering and sending."""
         self.dropped = True
+        self._update_states()
         self._context.health_file.note(self.replica.replica, WHOLE)  # removes its entry from the file
         now = self._context.clock.boottime()
         self.perform(self.replica.elections.step_down(now))
@@ -509,7 +558,12 @@ class HostedReplica:
     @property
     def serving(self) -> bool:
         """Whether this replica leads, may write, knows its schema and can rely on its store."""
-        return self.replica.may_write() and self.partition.schema is not None and self.health.serves
+        return self.replica.may_write() and self.partition.schema is not None and self.may_serve
+
+    @property
+    def could_lead(self) -> bool:
+        """Whether this replica would serve if it became the leader."""
+        return self.may_serve and not self.replica.lacks_state
 
     @property
     def is_lazy(self) -> bool:

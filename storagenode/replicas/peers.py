@@ -361,7 +361,7 @@ class Peers:
                         del self._early_leaders[next(iter(self._early_leaders))]
             else:
                 hosted.nodes[append.from_replica] = frame.from_node
-                if hosted.replica.lacks_state or hosted.locked or not hosted.health.serves:
+                if not hosted.could_lead:
                     batch.stateless(append.partition)
                 hosted.step_append(append_from_wire(append), append.entries, partial(batch.reply, append.partition))
 

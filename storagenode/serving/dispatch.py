@@ -178,7 +178,7 @@ class Dispatcher:
             responder.refuse(hosted.not_serving())  # a follower with a full disk would serve ever older data
         elif refusal := plan_mismatch(hosted, request):
             responder.refuse(refusal)
-        elif not hosted.health.serves:
+        elif not hosted.may_serve:
             refuse_damaged(hosted, responder_for_part(1, responder, self._defer))
         else:
             try:

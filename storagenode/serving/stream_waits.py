@@ -77,7 +77,7 @@ class StreamWaits:
         responder.received_at = self._clock.boottime()  # waiting is not latency
         if responder.connection.is_closed:
             pass
-        elif hosted.dropped or not hosted.may_read() or (schema := hosted.partition.applied_schema) is None:
+        elif not hosted.may_read() or (schema := hosted.partition.applied_schema) is None:
             responder.refuse(hosted.not_serving())
         else:
             try:

@@ -25,6 +25,8 @@ from trizone.dynamo.errors import internal, overloaded
 from trizone.storagenode.connections.backlog import QueuedRequest
 from trizone.storagenode.connections.router_connection import Responder
 from trizone.storagenode.replicas.hosted import HostedReplica
+from trizone.storagenode.replicas.states import Purpose
+from trizone.storagenode.replicas.use import ReplicaUse
 from trizone.storagenode.state.partition import PartitionMachine
 
 if TYPE_CHECKING:
@@ -53,7 +55,7 @@ class VectorSearches:
         self._executor = executor
         self._cache_bytes = cache_bytes
         self._turn = asyncio.Lock()
-        self._blocks: dict[PartitionMachine, tuple[HostedReplica, ReplicaBlocks]] = {}
+        self._blocks: dict[PartitionMachine, tuple[ReplicaUse, ReplicaBlocks]] = {}
         self._admitted_ids: deque[str] = deque(maxlen=ADMITTED_IDS_MAX)
 
     def admits(self, responder: Responder) -> bool:
@@ -98,21 +100,21 @@ class VectorSearches:
         assert space is not None
         assert self.cache is not None
         if machine not in self._blocks:
-            self._blocks[machine] = hosted, (blocks := ReplicaBlocks(self.cache, hosted.store))
+            self._blocks[machine] = hosted.begin_use(Purpose.SERVE), (blocks := ReplicaBlocks(self.cache, hosted.store))
             machine.before_write = blocks.before_write
         return VectorSearch(query, hosted.keys, space, self._blocks[machine][1])
 
     async def _sweep(self) -> None:
         while True:
             await asyncio.sleep(SWEEP_INTERVAL_S)
-            for machine, (hosted, blocks) in list(self._blocks.items()):
-                if not _serves(hosted, machine):
+            for machine, (use, blocks) in list(self._blocks.items()):
+                if not _serves(use):
                     blocks.clear()
                     del self._blocks[machine]
 
 
-def _serves(hosted: HostedReplica, machine: PartitionMachine) -> bool:
-    return not hosted.dropped and hosted.partition is machine and machine.split is None
+def _serves(use: ReplicaUse) -> bool:
+    return use.is_valid and use.machine.split is None
 
 
 class SearchRun:
@@ -120,7 +122,7 @@ class SearchRun:
 
     def __init__(self, searches: VectorSearches, hosted: HostedReplica, responder: Responder) -> None:
         self._searches = searches
-        self._hosted, self._machine = hosted, hosted.partition
+        self._hosted, self._use = hosted, hosted.begin_use(Purpose.SERVE)
         self._responder = responder
         self._query = responder.request.query
         self._search: VectorSearch | None = None
@@ -149,7 +151,7 @@ class SearchRun:
             return True
         search = self._search = self._search or self._searches.begin(self._hosted, self._query)
         if not search.is_done:
-            if (round_ := search.next_round(self._machine.eventual_rows())) is not None:
+            if (round_ := search.next_round(self._use.machine.eventual_rows())) is not None:
                 self._wait_for(partial(self._score, search, round_))
             return False
         if self._reply is None and self._query.projection:
@@ -161,7 +163,7 @@ class SearchRun:
         return True
 
     def _is_wanted(self) -> bool:
-        return _serves(self._hosted, self._machine) and not (self.waiting and self.waiting.is_removed)
+        return _serves(self._use) and not (self.waiting and self.waiting.is_removed)
 
     async def _score(self, search: VectorSearch, round_: SearchRound) -> None:
         try:

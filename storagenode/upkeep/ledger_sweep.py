@@ -81,7 +81,7 @@ class LedgerSweep:
 
     async def delete(self, hosted: HostedReplica, rows: list[Row]) -> None:
         """Delete these expired rows, and those of the next slices while there is a backlog."""
-        while await self._delete_slice(rows) >= BACKLOG_ROWS and not hosted.dropped and hosted.owns_keys:
+        while await self._delete_slice(rows) >= BACKLOG_ROWS and hosted.owns_keys:
             rows = self.next_expired(hosted)
 
     async def _delete_slice(self, rows: list[Row]) -> int:

@@ -1,0 +1,65 @@
+"""The states that restrict a replica, and the table of the purposes that each of them forbids. Pure.
+
+A replica can be in several states at once, and a healthy one is in none. It logs and votes in all but `DROPPED`.
+Callers ask `HostedReplica.allows`, or `begin_use` if their work spans an `await`.
+"""
+
+from __future__ import annotations
+
+from enum import StrEnum, auto
+from typing import Final
+
+from trizone.storagenode.replicas.health import ReplicaHealth
+
+
+class ReplicaState(StrEnum):
+    """One way in which a replica differs from a healthy one."""
+
+    DROPPED = auto()
+    """It was removed from the node. This ends all other states."""
+    CLOSED = auto()
+    """Its store was discarded after a failed sync, and the node is stopping."""
+    LOG_ONLY = auto()
+    """It votes, but stores no items."""
+    EMPTY = auto()
+    """It has no store that its log continues."""
+    FETCHING = auto()
+    """It waits for a peer's snapshot, which could get the same file names as one of its own."""
+    LOCKED = auto()
+    """It stores committed entries without applying them, as for lack of its encryption keys."""
+    RECOVERING = auto()
+    """It is being repaired or replays its log, so that a read could miss rows."""
+    DAMAGED = auto()
+    """Its store or its log is damaged."""
+    BAD_ROWS = auto()
+    """The damage is in its store."""
+    WORSE_THAN_SNAPSHOT = auto()
+    """Its store is damaged, and its last snapshot may be the better copy."""
+
+
+class Purpose(StrEnum):
+    """What a caller wants to do with a replica's store."""
+
+    SERVE = auto()
+    """Answer requests, and feed the readers of its changes."""
+
+
+_State = ReplicaState
+_GONE: Final = frozenset({_State.DROPPED, _State.CLOSED})
+_NO_ROWS: Final = _GONE | {_State.LOG_ONLY, _State.EMPTY}
+
+FORBIDDEN_BY: Final[dict[Purpose, frozenset[ReplicaState]]] = {
+    # `may_serve` caches this row, so it names no state of the Raft core. A replica without rows has no schema.
+    Purpose.SERVE: _GONE | {_State.LOCKED, _State.RECOVERING},
+}
+
+
+def health_states(health: ReplicaHealth) -> set[ReplicaState]:
+    """Return the states that follow from a replica's health."""
+    applies = {
+        _State.RECOVERING: not health.serves,
+        _State.DAMAGED: health.is_damaged,
+        _State.BAD_ROWS: not health.has_intact_rows,
+        _State.WORSE_THAN_SNAPSHOT: not health.may_take_snapshots,
+    }
+    return {state for state, is_in in applies.items() if is_in}
