@@ -42,6 +42,8 @@ class Purpose(StrEnum):
 
     SERVE = auto()
     """Answer requests, and feed the readers of its changes."""
+    CHECK = auto()
+    """Search the rows for damage, and compare them with other replicas."""
 
 
 _State = ReplicaState
@@ -51,6 +53,7 @@ _NO_ROWS: Final = _GONE | {_State.LOG_ONLY, _State.EMPTY}
 FORBIDDEN_BY: Final[dict[Purpose, frozenset[ReplicaState]]] = {
     # `may_serve` caches this row, so it names no state of the Raft core. A replica without rows has no schema.
     Purpose.SERVE: _GONE | {_State.LOCKED, _State.RECOVERING},
+    Purpose.CHECK: _NO_ROWS | {_State.LOCKED, _State.DAMAGED},
 }
 
 

@@ -1,8 +1,7 @@
 """Verifies a store that a restore, an import or a backfill has just filled, when the job asks for it.
 
 The job repeats its Node/Verify call until the reply says `has_ended`. That only means that it need not wait any longer:
-damage is not reported to the job, but starts the replica's repair. A replica is skipped if it has no items
-(`log_only`), or fails `may_be_checked` because it is dropped, damaged, or without its store or encryption keys.
+damage is not reported to the job, but starts the replica's repair. A replica is skipped if its state forbids a check.
 """
 
 from __future__ import annotations
@@ -15,8 +14,8 @@ from trizone.cluster.wire import node_pb2
 from trizone.storagenode.core.store_errors import DAMAGE, StoreError
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.node_parts import NodeParts
+from trizone.storagenode.replicas.states import Purpose
 from trizone.storagenode.storage.integrity.verification import STEP_ROWS, Verification
-from trizone.storagenode.upkeep.scrub import may_be_checked
 
 APPLY_POLLS, APPLY_POLL_INTERVAL_S = 200, 0.01
 """A replica that is cut off or out of space cannot apply its log. After this time, the rows that it has are checked."""
@@ -56,7 +55,7 @@ class LoadChecks:
         steps = JobSteps(self._share)
         try:
             verification = Verification(hosted.store)
-            while may_be_checked(hosted) and not hosted.replica.log_only:
+            while hosted.allows(Purpose.CHECK):
                 if verification.step(self._share.step_size(STEP_ROWS)):
                     self.verified += 1
                     return
@@ -71,7 +70,7 @@ async def _await_applied(hosted: HostedReplica) -> None:
     """Wait until the store has the last rows of the load, which were acknowledged as soon as they were logged."""
     position = hosted.replica.last_position
     for _ in range(APPLY_POLLS):
-        if hosted.partition.applied.position >= position or hosted.replica.log_only or not may_be_checked(hosted):
+        if hosted.partition.applied.position >= position or not hosted.allows(Purpose.CHECK):
             return
         if hosted.applying.entries:
             hosted.events.apply_later(hosted, soon=True)

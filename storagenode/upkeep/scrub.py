@@ -22,6 +22,7 @@ from trizone.storagenode.core.store_errors import DAMAGE, StoreLocked
 from trizone.storagenode.replicas.health import Damage
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.node_parts import NodeParts
+from trizone.storagenode.replicas.states import Purpose, ReplicaState
 from trizone.storagenode.snapshots.walking import ROW_BYTES, steps
 from trizone.storagenode.state.row_agreement import judge
 from trizone.storagenode.storage.integrity.verification import require_intact
@@ -111,7 +112,7 @@ class Scrub:
         locked = []
         for hosted in replicas:
             await self.check(hosted)
-            if hosted.locked and not hosted.dropped:
+            if ReplicaState.LOCKED in hosted.states:
                 locked.append(hosted)
         return locked
 
@@ -125,12 +126,12 @@ class Scrub:
 
     async def check(self, hosted: HostedReplica) -> None:
         """Verify one replica's rows and their sum, and report any damage for repair."""
-        if not may_be_checked(hosted):
+        if not hosted.allows(Purpose.CHECK):
             return
         rows_counted, work = 0, 0
         try:
             async for walk in steps(hosted.store, self._executor):
-                if walk.void or not may_be_checked(hosted):
+                if walk.void or not hosted.allows(Purpose.CHECK):
                     return
                 self.rows_checked += walk.rows - rows_counted
                 rows_counted = walk.rows
@@ -143,7 +144,7 @@ class Scrub:
         except StoreLocked:
             return
         except DAMAGE as error:
-            if may_be_checked(hosted):
+            if hosted.allows(Purpose.CHECK):
                 self.wrong_sums += isinstance(error, StoreBroken)
                 hosted.found_damage(error)
 
@@ -184,7 +185,7 @@ class Scrub:
         own_sums: dict[int, dict[int, int]] = {}  # by partition and position
         for hosted in self._replicas:
             # Only unsplit partitions are compared: sealed replicas release their rows at different times.
-            if not hosted.owns_keys or hosted.health.is_damaged:
+            if not (hosted.owns_keys and hosted.allows(Purpose.CHECK)):
                 continue
             known = hosted.partition.row_sums.known()  # by log position
             if self._agreed.get(hosted.partition_id) == (max(known), hosted.replica.membership.version):
@@ -268,19 +269,13 @@ class Scrub:
                 continue
             if query.differs:
                 self._repair_diverged(hosted)
-            if not may_be_checked(hosted):
+            if not hosted.allows(Purpose.CHECK):
                 continue
             known = hosted.partition.row_sums.known()
             positions = [position for position in query.positions if position in known]
             sums = b"".join(known[position].to_bytes(16, "little") for position in positions)
             reply.replicas.add(partition=query.partition, replica=query.replica, positions=positions, sums=sums)
         return reply.SerializeToString()
-
-
-def may_be_checked(hosted: HostedReplica) -> bool:
-    """Return whether the replica has its state and its keys, and is not known to be damaged."""
-    is_closed = hosted.dropped or hosted.has_failed_sync
-    return not (is_closed or hosted.locked or hosted.replica.lacks_state or hosted.health.is_damaged)
 
 
 def _decode_sums(sums: bytes) -> list[int]:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import replace
+from unittest.mock import patch
 
 from tests.simulation.encryption import stories
 from tests.simulation.harness.shape import TRIMMING, Shape
@@ -19,6 +20,7 @@ from trizone.storagenode.log.segments import Segments
 from trizone.storagenode.replicas import hosted as hosting
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.node_keys import NodeKeys
+from trizone.storagenode.replicas.states import FORBIDDEN_BY, Purpose, ReplicaState
 from trizone.storagenode.serving.dispatch import Dispatcher
 from trizone.storagenode.snapshots import trimmer
 from trizone.storagenode.state.commands.indexes import encode_read
@@ -111,7 +113,7 @@ def missing_key_is_damage():
 
     with (
         replaced(ReplicaKeys, "require", broken),
-        replaced(scrub, "may_be_checked", lambda hosted: not (hosted.dropped or hosted.health.is_damaged)),
+        patch.dict(FORBIDDEN_BY, {Purpose.CHECK: FORBIDDEN_BY[Purpose.CHECK] - {ReplicaState.LOCKED}}),
     ):
         yield
 
