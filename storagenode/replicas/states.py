@@ -44,6 +44,8 @@ class Purpose(StrEnum):
     """Answer requests, and feed the readers of its changes."""
     CHECK = auto()
     """Search the rows for damage, and compare them with other replicas."""
+    COPY = auto()
+    """Copy the rows into other stores, to split or encrypt them."""
 
 
 _State = ReplicaState
@@ -54,6 +56,7 @@ FORBIDDEN_BY: Final[dict[Purpose, frozenset[ReplicaState]]] = {
     # `may_serve` caches this row, so it names no state of the Raft core. A replica without rows has no schema.
     Purpose.SERVE: _GONE | {_State.LOCKED, _State.RECOVERING},
     Purpose.CHECK: _NO_ROWS | {_State.LOCKED, _State.DAMAGED},
+    Purpose.COPY: _NO_ROWS | {_State.LOCKED, _State.DAMAGED},
 }
 
 

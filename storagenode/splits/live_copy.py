@@ -19,6 +19,7 @@ from trizone.cluster.key_range import KeyRange
 from trizone.cluster.runtime.executor import BlockingExecutor
 from trizone.cluster.runtime.pace import Pace, TimeShare
 from trizone.storagenode.replicas.hosted import HostedReplica
+from trizone.storagenode.replicas.states import Purpose
 from trizone.storagenode.storage.range_copy import STEP_BYTES, RangeCopy, Target
 from trizone.storagenode.storage.store import Restoration, Staged, StoreError, Stores, WriteBatch
 
@@ -45,12 +46,6 @@ class SourceReplaced(StoreError):  # noqa: N818
     """The replica was dropped, damaged or locked, or got another state, during the copy."""
 
 
-def is_intact(hosted: HostedReplica) -> bool:
-    """Whether the replica has a state that may be copied. A locked one lacks its encryption keys."""
-    replica = hosted.replica
-    return not (hosted.dropped or hosted.locked or replica.log_only or replica.lacks_state or hosted.health.is_damaged)
-
-
 class LiveCopy:
     """One running copy. `staged` is in the order of its destinations."""
 
@@ -66,19 +61,19 @@ class LiveCopy:
         self.staged = staged
         self.rows = rows
         self._hosted = hosted
-        self._machine = hosted.partition
+        self._use = hosted.begin_use(Purpose.COPY)
         self._executor = executor
         self._pace = pace
         self._share = share
         self._failure: StoreError | None = None
         self._first_size = hosted.store.applied().size
         self._unpaced_bytes = self._synced_bytes = 0
-        self._machine.observers.append(self._mirror)
+        self._use.machine.observers.append(self._mirror)
 
     @property
     def valid(self) -> bool:
         """Whether the staged stores have every write of the replica."""
-        return self._failure is None and self._hosted.partition is self._machine and is_intact(self._hosted)
+        return self._failure is None and self._use.is_valid
 
     def check(self) -> None:
         """Raise a StoreError unless the copy is valid."""
@@ -110,7 +105,7 @@ class LiveCopy:
     def detach(self) -> None:
         """Stop following the replica's writes."""
         with suppress(ValueError):
-            self._machine.observers.remove(self._mirror)
+            self._use.machine.observers.remove(self._mirror)
 
     def finish(self, last: WriteBatch, side: int = 0) -> Staged:
         """Stop following the replica, and return the complete store of destination number `side`.
@@ -182,7 +177,7 @@ class LiveCopies:
         try:
             try:
                 staged = await self._executor.run(stage)
-                if not is_intact(hosted) or (hosted.store.encrypted and not encrypts):
+                if not hosted.allows(Purpose.COPY) or (hosted.store.encrypted and not encrypts):
                     raise SourceReplaced("the replica's state was replaced")
                 for each in staged if encrypts else ():
                     each.store.keys = hosted.store.keys

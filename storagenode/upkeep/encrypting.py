@@ -22,8 +22,9 @@ from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.replicas.replacing.causes import Cause
 from trizone.storagenode.replicas.replacing.replacer import Replacement, has_room
+from trizone.storagenode.replicas.states import Purpose
 from trizone.storagenode.snapshots.snapshots import Snapshots
-from trizone.storagenode.splits.live_copy import Destination, LiveCopies, LiveCopy, SourceReplaced, is_intact
+from trizone.storagenode.splits.live_copy import Destination, LiveCopies, LiveCopy, SourceReplaced
 from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.range_copy import SourceDamaged
 from trizone.storagenode.storage.store import Staged, WriteBatch
@@ -157,4 +158,6 @@ def _may_rewrite(hosted: HostedReplica) -> bool:
     if not _has_plain_store(hosted) or machine.applied_schema is None or machine.applied_schema.encryption is None:
         return False
     is_being_read = machine.observers or hosted.unverified_copies
-    return is_intact(hosted) and not is_being_read and (machine.split is None or machine.lineage.released_at > 0)
+    return (
+        hosted.allows(Purpose.COPY) and not is_being_read and (machine.split is None or machine.lineage.released_at > 0)
+    )
