@@ -46,6 +46,8 @@ class Purpose(StrEnum):
     """Search the rows for damage, and compare them with other replicas."""
     COPY = auto()
     """Copy the rows into other stores, to split or encrypt them."""
+    COMPACT = auto()
+    """Save space that nobody waits for, by a verified snapshot or a new file."""
 
 
 _State = ReplicaState
@@ -57,6 +59,7 @@ FORBIDDEN_BY: Final[dict[Purpose, frozenset[ReplicaState]]] = {
     Purpose.SERVE: _GONE | {_State.LOCKED, _State.RECOVERING},
     Purpose.CHECK: _NO_ROWS | {_State.LOCKED, _State.DAMAGED},
     Purpose.COPY: _NO_ROWS | {_State.LOCKED, _State.DAMAGED},
+    Purpose.COMPACT: _NO_ROWS | {_State.FETCHING, _State.LOCKED, _State.DAMAGED},
 }
 
 

@@ -15,7 +15,8 @@ from typing import Final
 from trizone.dynamo.backoff import Backoff
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.node_parts import NodeParts
-from trizone.storagenode.snapshots.copier import SnapshotCopier, has_state, is_wasteful
+from trizone.storagenode.replicas.states import Purpose
+from trizone.storagenode.snapshots.copier import SnapshotCopier, is_wasteful
 from trizone.storagenode.storage.snapshot_folder import Snapshot
 
 COMPACT_INTERVAL_S: Final = 10.0
@@ -97,7 +98,7 @@ class Compactor:
 
 def _may_compact(hosted: HostedReplica) -> bool:
     """Return whether the store may be compacted now. A split or a repair writes a new file anyway."""
-    if not has_state(hosted) or hosted.health.is_damaged or hosted.locked:
+    if not hosted.allows(Purpose.COMPACT):
         return False
     # `observers` are running copies of the store, as for a split.
     return not hosted.partition.observers and hosted.partition.split is None

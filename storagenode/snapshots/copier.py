@@ -6,8 +6,7 @@ a mostly empty store is also compacted here: it is restored from its own new sna
 Taking a snapshot has these steps: sync the store; write a compact point-in-time copy in synced, rate-limited chunks;
 verify the copied rows; write the manifest; record the snapshot in the log; and only then delete the previous snapshot.
 
-A replica can change at any `await`. It may be `dropped`, become `locked` for lack of its encryption keys, or get
-another store, which shows as a new state machine in `hosted.partition`.
+A replica can change at any `await`. It may be dropped, lose its encryption keys, or get another store.
 """
 
 from __future__ import annotations
@@ -29,6 +28,7 @@ from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.replicas.replacing.causes import Cause
 from trizone.storagenode.replicas.replacing.replacer import Replacement
+from trizone.storagenode.replicas.states import Purpose
 from trizone.storagenode.snapshots.walking import RowsDamaged, require_whole
 from trizone.storagenode.state.locked import has_deferred
 from trizone.storagenode.state.partition import PartitionMachine
@@ -120,12 +120,12 @@ class SnapshotCopier:
             if not self._has_space(hosted):
                 return False
             await self._sync(hosted)
-            machine = hosted.partition
+            use = hosted.begin_use(Purpose.COMPACT)
             try:
                 snapshot = await self._take(hosted)
             except (OSError, StoreError) as error:
                 return _is_excused(hosted, "no snapshot of partition %d could be taken: %s", error)
-        if snapshot is None or hosted.dropped or hosted.locked or hosted.partition is not machine:
+        if snapshot is None or not use.is_valid:
             return True
         try:
             if is_wasteful(hosted.store) or compacts(snapshot):
@@ -299,13 +299,13 @@ class SnapshotCopier:
 
     async def _compact(self, hosted: HostedReplica, snapshot: Snapshot) -> None:
         """Replace the store's file by one restored from `snapshot`, if that can catch up with the replica."""
-        machine = hosted.partition
+        use = hosted.begin_use(Purpose.COMPACT)
 
         def is_wanted() -> bool:
             """Return whether the store and snapshot are still the same: another replacement may have come first."""
-            is_same = hosted.partition is machine and hosted.store.encrypted == snapshot.manifest.encrypted
+            is_same = use.is_valid and hosted.store.encrypted == snapshot.manifest.encrypted
             is_kept = snapshot in self._folder.all(snapshot.partition, snapshot.replica)
-            return is_same and is_kept and not hosted.replica.lacks_state
+            return is_same and is_kept
 
         before = hosted.store.space()
         build, catch_up = partial(self.restore, hosted, snapshot), partial(self._catch_up, hosted, snapshot)
@@ -323,7 +323,7 @@ class SnapshotCopier:
 
     async def _catch_up(self, hosted: HostedReplica, snapshot: Snapshot, store: Store) -> None:
         """Replay the log into a store from `snapshot`, up to the replica's applied position if possible."""
-        if hosted.dropped or hosted.locked:
+        if not hosted.allows(Purpose.COMPACT):
             return
         if has_deferred(store):
             raise StoreLocked("its snapshot was taken while it was locked")
@@ -332,7 +332,7 @@ class SnapshotCopier:
         size, first_lag = CATCH_UP_BYTES, hosted.partition.applied.position - machine.applied.position
         for _ in range(CATCH_UP_ROUNDS):
             applied = hosted.partition.applied.position
-            if hosted.dropped or hosted.locked or machine.applied.position == applied:
+            if not hosted.allows(Purpose.COMPACT) or machine.applied.position == applied:
                 return
             if applied - machine.applied.position > first_lag:
                 size = min(2 * size, CATCH_UP_GROWTH_MAX * CATCH_UP_BYTES)

@@ -18,6 +18,7 @@ from typing import Final
 from trizone.cluster.runtime.waiting import wait_at_most
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.node_parts import NodeParts
+from trizone.storagenode.replicas.states import Purpose
 from trizone.storagenode.snapshots.compactor import Compactor
 from trizone.storagenode.snapshots.copier import SnapshotCopier, has_state
 from trizone.storagenode.snapshots.trimmer import LogTrimmer
@@ -138,8 +139,7 @@ class SnapshotKeeper:
 
     def _is_sound(self, hosted: HostedReplica, now: float) -> bool:
         """Return whether the replica can take a verified snapshot, and has not just failed to."""
-        is_verifiable = has_state(hosted) and not hosted.locked and not hosted.health.is_damaged
-        return is_verifiable and self._retry_at.get(hosted.partition_id, now) <= now
+        return hosted.allows(Purpose.COMPACT) and self._retry_at.get(hosted.partition_id, now) <= now
 
     def _paying(self) -> list[HostedReplica]:
         """Return the replicas whose snapshots together free more log than they cost."""
