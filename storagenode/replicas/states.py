@@ -48,6 +48,12 @@ class Purpose(StrEnum):
     """Copy the rows into other stores, to split or encrypt them."""
     COMPACT = auto()
     """Save space that nobody waits for, by a verified snapshot or a new file."""
+    SNAPSHOT = auto()
+    """Take a snapshot, so that the log can be trimmed."""
+    INTACT_SNAPSHOT = auto()
+    """Take a snapshot without damaged rows, for a peer or in place of a doubted one."""
+    VERIFY_SNAPSHOT = auto()
+    """Verify the rows of a snapshot that has begun."""
 
 
 _State = ReplicaState
@@ -60,6 +66,11 @@ FORBIDDEN_BY: Final[dict[Purpose, frozenset[ReplicaState]]] = {
     Purpose.CHECK: _NO_ROWS | {_State.LOCKED, _State.DAMAGED},
     Purpose.COPY: _NO_ROWS | {_State.LOCKED, _State.DAMAGED},
     Purpose.COMPACT: _NO_ROWS | {_State.FETCHING, _State.LOCKED, _State.DAMAGED},
+    # Locked replicas and those beyond repair take snapshots too, or they would pin the node's log.
+    Purpose.SNAPSHOT: _NO_ROWS | {_State.FETCHING, _State.WORSE_THAN_SNAPSHOT},
+    Purpose.INTACT_SNAPSHOT: _NO_ROWS | {_State.FETCHING, _State.BAD_ROWS},
+    # A snapshot that has begun is kept even if the replica starts to fetch another, so it must still be verified.
+    Purpose.VERIFY_SNAPSHOT: _GONE | {_State.LOCKED, _State.BAD_ROWS},
 }
 
 

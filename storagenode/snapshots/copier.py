@@ -23,7 +23,6 @@ from trizone.cluster.runtime.pace import Pace
 from trizone.cluster.runtime.tasks import read_ahead
 from trizone.storagenode.core.log_errors import LogCorrupt, LogTrimmed
 from trizone.storagenode.core.store_errors import DAMAGE, StoreLocked, is_system_call_error
-from trizone.storagenode.replicas.health import WHOLE
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.replicas.replacing.causes import Cause
@@ -115,7 +114,7 @@ class SnapshotCopier:
         Raises StoreBroken if the store cannot be synced.
         """
         async with self.bulk:
-            if not has_state(hosted):
+            if not hosted.allows(Purpose.SNAPSHOT):
                 return True
             if not self._has_space(hosted):
                 return False
@@ -149,7 +148,7 @@ class SnapshotCopier:
         """Write a snapshot, record it in the log and delete older ones. Return None if there is nothing to keep."""
         partition, replica = hosted.partition_id, hosted.replica.replica
         log_bytes = self._log.appended_bytes(partition)
-        if not has_state(hosted):
+        if not hosted.allows(Purpose.SNAPSHOT):
             return None
         # A packed copy holds rows, and a paged one the file's pages.
         # Only the paged form keeps the intact rows of a store whose order is damaged.
@@ -223,7 +222,7 @@ class SnapshotCopier:
         found damage is also reported for repair.
         """
         try:
-            if hosted.health.has_intact_rows and not (hosted.locked or hosted.dropped):
+            if hosted.allows(Purpose.VERIFY_SNAPSHOT):
                 with contextlib.suppress(StoreLocked):
                     await require_whole(hosted.store, self._executor, self.pace.take, walk)
         except RowsDamaged as error:
@@ -240,7 +239,7 @@ class SnapshotCopier:
         A replica whose store is lost or damaged keeps the snapshot, since it could take no other.
         """
         async with self.bulk:
-            can_take_another = has_state(hosted) and hosted.health.has_intact_rows
+            can_take_another = hosted.allows(Purpose.INTACT_SNAPSHOT)
             if not (can_take_another and self.space.request(snapshot.manifest.store_bytes)):
                 return
             try:
@@ -354,18 +353,6 @@ def _is_excused(hosted: HostedReplica, message: str, error: Exception) -> bool:
     return hosted.dropped
 
 
-def has_state(hosted: HostedReplica) -> bool:
-    """Return whether the replica has a state to take a snapshot of: one that no fetch or repair is about to replace."""
-    replica, health = hosted.replica, hosted.health
-    if health.faults and health.has_intact_rows:
-        # Only its log is damaged, and its store may be the only state left. Snapshot files are named by position, and
-        # the repair downloads one at `health.covers` or later, so one below that cannot collide with it.
-        return not hosted.dropped and replica.first_position - 1 <= hosted.store.applied().position < health.covers
-    is_fetching = hosted.store_state.is_fetching or replica.wanted_snapshot is not None
-    is_missing = hosted.dropped or replica.log_only or replica.lacks_state
-    return not (is_missing or is_fetching) and (health is WHOLE or health.may_take_snapshots)
-
-
 @contextlib.contextmanager
 def _reporting_damage(hosted: HostedReplica) -> Iterator[None]:
     """Start the replica's repair if the block meets damage in its store, and raise RowsDamaged."""
@@ -381,7 +368,7 @@ def _reporting_damage(hosted: HostedReplica) -> Iterator[None]:
 def _frozen_walk(hosted: HostedReplica) -> Iterator[RowWalk | None]:
     """Keep the store's present rows for their verification. Yield None if they cannot be verified."""
     walk = None
-    if hosted.health.has_intact_rows and not (hosted.locked or hosted.store.keys.missing):
+    if hosted.allows(Purpose.VERIFY_SNAPSHOT) and not hosted.store.keys.missing:
         with _reporting_damage(hosted):
             walk = hosted.store.begin_walk(frozen=True)
     try:

@@ -20,7 +20,7 @@ from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.replicas.states import Purpose
 from trizone.storagenode.snapshots.compactor import Compactor
-from trizone.storagenode.snapshots.copier import SnapshotCopier, has_state
+from trizone.storagenode.snapshots.copier import SnapshotCopier
 from trizone.storagenode.snapshots.trimmer import LogTrimmer
 from trizone.storagenode.snapshots.trimming import (
     KEEP_FOR_ALL,
@@ -168,7 +168,11 @@ class SnapshotKeeper:
         is a replica that keeps the oldest segment.
         """
         now, log = self._clock.boottime(), self._log
-        ready = [hosted for hosted in self._replicas if has_state(hosted) and self._may_try(hosted.partition_id, now)]
+        ready = [
+            hosted
+            for hosted in self._replicas
+            if hosted.allows(Purpose.SNAPSHOT) and self._may_try(hosted.partition_id, now)
+        ]
         for hosted in ready:
             logged = self._copier.logged_since(hosted.partition_id)
             if hosted.partition_id in self._wanted:

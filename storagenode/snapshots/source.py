@@ -26,7 +26,8 @@ from trizone.cluster.wire import replication_pb2
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.replicas.peers import replica_on
-from trizone.storagenode.snapshots.copier import SnapshotCopier, has_state
+from trizone.storagenode.replicas.states import Purpose
+from trizone.storagenode.snapshots.copier import SnapshotCopier
 from trizone.storagenode.snapshots.keeper import SnapshotKeeper
 from trizone.storagenode.snapshots.trimmer import LogTrimmer
 from trizone.storagenode.state.commands.indexes import encode_read
@@ -138,11 +139,7 @@ class SnapshotSource:
     def _can_supply(self, hosted: HostedReplica, request: replication_pb2.SnapshotRequest) -> bool:
         """Return whether the replica has a trustworthy snapshot for this request, or may take one."""
         if hosted.health.is_damaged:
-            return (
-                hosted.health.has_intact_rows
-                and has_state(hosted)
-                and request.position <= hosted.store.applied().position
-            )
+            return hosted.allows(Purpose.INTACT_SNAPSHOT) and request.position <= hosted.store.applied().position
         return not _waits_for_state(hosted)
 
     async def _answer(self, hosted: HostedReplica, request: replication_pb2.SnapshotRequest) -> _Reply:
@@ -191,7 +188,11 @@ class SnapshotSource:
         """
         now, partition = self._clock.boottime(), hosted.partition_id
         behind = self._copier.bytes_behind(hosted, snapshot.position)
-        if behind <= STALE_BYTES or behind <= STALE_SHARE * hosted.store.space().live or not has_state(hosted):
+        if (
+            behind <= STALE_BYTES
+            or behind <= STALE_SHARE * hosted.store.space().live
+            or not hosted.allows(Purpose.SNAPSHOT)
+        ):
             return False
         if now - self._renewed_at.get(partition, -inf) < IDLE_SECONDS:
             awaits = self._keeper.is_wanted(hosted)  # the attempt was made: wait only until it ends
