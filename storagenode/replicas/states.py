@@ -54,6 +54,8 @@ class Purpose(StrEnum):
     """Take a snapshot without damaged rows, for a peer or in place of a doubted one."""
     VERIFY_SNAPSHOT = auto()
     """Verify the rows of a snapshot that has begun."""
+    CHECKPOINT = auto()
+    """Sync the store as the state to which it returns after a power cut."""
 
 
 _State = ReplicaState
@@ -71,6 +73,7 @@ FORBIDDEN_BY: Final[dict[Purpose, frozenset[ReplicaState]]] = {
     Purpose.INTACT_SNAPSHOT: _NO_ROWS | {_State.FETCHING, _State.BAD_ROWS},
     # A snapshot that has begun is kept even if the replica starts to fetch another, so it must still be verified.
     Purpose.VERIFY_SNAPSHOT: _GONE | {_State.LOCKED, _State.BAD_ROWS},
+    Purpose.CHECKPOINT: _GONE | {_State.DAMAGED},
 }
 
 

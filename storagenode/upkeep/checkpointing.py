@@ -17,6 +17,7 @@ from typing import Final
 from trizone.storagenode.core.store_errors import StoreBroken, StoreFull
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.node_parts import NodeParts
+from trizone.storagenode.replicas.states import Purpose
 from trizone.storagenode.storage.checkpoints.keeping import Checkpoints
 from trizone.storagenode.storage.checkpoints.schedule import CheckpointStep, Schedule, Unsaved
 
@@ -79,7 +80,8 @@ class Checkpointing:
             seen.unsaved_since = now
         if now < seen.not_before:
             return
-        action = CheckpointStep.REVOKE if hosted.health.is_damaged else self._decide(hosted, checkpoints, seen, now)
+        is_allowed = hosted.allows(Purpose.CHECKPOINT)
+        action = self._decide(hosted, checkpoints, seen, now) if is_allowed else CheckpointStep.REVOKE
         if action is CheckpointStep.REVOKE and checkpoints.is_pinning:
             self._due.pop(hosted.partition_id, None)
             seen.unsaved_since = None
@@ -115,7 +117,8 @@ class Checkpointing:
                     await asyncio.sleep(PAUSE_S)
 
     async def _take(self, hosted: HostedReplica) -> None:
-        if not _is_unsaved(hosted) or hosted.health.is_damaged or (checkpoints := hosted.store.checkpoints) is None:
+        checkpoints = hosted.store.checkpoints
+        if checkpoints is None or checkpoints.is_current or not hosted.allows(Purpose.CHECKPOINT):
             return
         try:
             finish = checkpoints.begin()
