@@ -47,7 +47,7 @@ class StorageNodeMetrics(Collector):
         yield _gauge(
             "replicas_without_state",
             "Replicas that wait for a snapshot from their leader.",
-            sum(hosted.replica.lacks_state or hosted.replica.wanted_snapshot is not None for hosted in replicas),
+            sum(hosted.needs_snapshot for hosted in replicas),
         )
         yield _gauge("log_pending_bytes", "Bytes that wait for a flush.", node.log.pending_bytes)
         yield _gauge("disk_free_bytes", "Bytes free where the data is.", node.space.free)

@@ -34,7 +34,7 @@ def problem_of(hosted: HostedReplica) -> ReplicaProblem | None:
     """Return the first reason for which the replica does not work, or None if it works."""
     replica = hosted.replica
     state = hosted.health.state
-    if hosted.store_state.is_postponed:  # its store has yet to be restored from its snapshot after a start
+    if hosted.awaits_restore:  # its store has yet to be restored from its snapshot after a start
         return ReplicaProblem.REPLAYING
     problems = {
         ReplicaProblem.STRANDED: state is HealthState.STRANDED,
@@ -43,7 +43,7 @@ def problem_of(hosted: HostedReplica) -> ReplicaProblem | None:
         ReplicaProblem.WAITING: replica.doubt.seconds and not replica.leader,
         # It is campaigning, other than for a planned (`ordered`) change of leader.
         ReplicaProblem.LEADERLESS: replica.ballot is not None and not replica.ballot.ordered,
-        ReplicaProblem.EMPTY: replica.lacks_state or replica.wanted_snapshot is not None,
+        ReplicaProblem.EMPTY: hosted.needs_snapshot,
         ReplicaProblem.FULL: hosted.out_of_space,
         ReplicaProblem.LOCKED: hosted.locked,
         ReplicaProblem.REPLAYING: state is HealthState.REPLAYING,
@@ -77,7 +77,7 @@ def replica_report(hosted: HostedReplica, filled: Iterable[int], sent: Mapping[b
         voters=membership.voters,
         old_voters=membership.old_voters,
         learners=membership.learners,
-        lacks_state=replica.lacks_state or replica.wanted_snapshot is not None,
+        lacks_state=hosted.needs_snapshot,
         log_only=replica.log_only,
         locked=hosted.locked,
         split=_split_report(hosted),
@@ -88,7 +88,7 @@ def replica_report(hosted: HostedReplica, filled: Iterable[int], sent: Mapping[b
 
 def _detail(hosted: HostedReplica) -> str:
     """Return an explanation of the replica's problem for the operator, or "" if there is none."""
-    if hosted.store_state.is_postponed:
+    if hosted.awaits_restore:
         return "its store is being restored from its snapshot"
     if hosted.replica.lacks_state and not hosted.health.is_damaged:
         return "it has no store, and needs a running replica whose items are as new as the start of its log"

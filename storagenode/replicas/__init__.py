@@ -12,4 +12,5 @@ Invariants:
 
 Read `hosted.py` first, which is one replica. `registry.py` opens and drops replicas, `flusher.py` writes the log,
 `links.py` and `peers.py` send and receive, and `elections.py` runs the timers. `replacing/` replaces their stores.
+`states.py` says what a replica may do in each state.
 """

@@ -566,6 +566,21 @@ class HostedReplica:
         return self.may_serve and not self.replica.lacks_state
 
     @property
+    def needs_repair(self) -> bool:
+        """Whether this replica is damaged, and still on the node."""
+        return ReplicaState.DAMAGED in self._states
+
+    @property
+    def awaits_restore(self) -> bool:
+        """Whether this replica's own snapshot has yet to be restored after a start."""
+        return self.store_state.is_postponed and not self.dropped
+
+    @property
+    def needs_snapshot(self) -> bool:
+        """Whether this replica lacks its state, or has asked for a peer's."""
+        return self.replica.lacks_state or self.replica.wanted_snapshot is not None
+
+    @property
     def is_lazy(self) -> bool:
         """Whether this is the one replica of a partition that a test cluster has not given followers yet."""
         return self._context.lazy_partitions and len(self.replica.membership.members) == 1

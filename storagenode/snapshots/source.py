@@ -140,7 +140,7 @@ class SnapshotSource:
         """Return whether the replica has a trustworthy snapshot for this request, or may take one."""
         if hosted.health.is_damaged:
             return hosted.allows(Purpose.INTACT_SNAPSHOT) and request.position <= hosted.store.applied().position
-        return not _waits_for_state(hosted)
+        return not hosted.needs_snapshot  # two such replicas must not wait for each other
 
     async def _answer(self, hosted: HostedReplica, request: replication_pb2.SnapshotRequest) -> _Reply:
         """Return the next chunk, opening a transfer if needed. Ask for a new snapshot if none is usable."""
@@ -246,8 +246,3 @@ def _has_logged(hosted: HostedReplica, node: int, position: int) -> bool:
     """Whether that node's replica follows the log beyond this position, as a damaged or locked one does."""
     peer = replica_on(hosted, node) if hosted.serving else None
     return peer is not None and (hosted.replica.match_of(peer) or 0) >= position
-
-
-def _waits_for_state(hosted: HostedReplica) -> bool:
-    """Whether the replica lacks state or needs a snapshot itself. Two such replicas must not wait for each other."""
-    return hosted.replica.lacks_state or hosted.replica.wanted_snapshot is not None

@@ -20,6 +20,7 @@ from trizone.storagenode.core.store_errors import DAMAGE, StoreFull, StoreLocked
 from trizone.storagenode.replicas.health import Damage
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.node_parts import NodeParts
+from trizone.storagenode.replicas.states import ReplicaState
 from trizone.storagenode.snapshots.installer import Installer
 from trizone.storagenode.state.locked import LockedMachine
 
@@ -96,7 +97,8 @@ class Locking:
 
     def _look(self) -> float:
         """Take a step for each locked replica. Returns the seconds until the next look."""
-        locked = [each for each in dict.fromkeys([*self._turns, *self._replicas]) if each.locked and not each.dropped]
+        locked = [each for each in self._turns if ReplicaState.LOCKED in each.states]
+        locked += [each for each in self._replicas if each.locked and each not in self._turns]
         self._turns = dict.fromkeys(locked)
         self._ask_at = {each: self._ask_at[each] for each in locked if each in self._ask_at}
         self._left_by_fetch = {each: self._left_by_fetch[each] for each in locked if each in self._left_by_fetch}

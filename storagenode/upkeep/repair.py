@@ -78,7 +78,7 @@ class Repairs:
 
     def resume(self, hosted: HostedReplica) -> None:
         """Start the repair that the replica's health calls for, unless it is running."""
-        if hosted.health.is_damaged and not hosted.dropped and hosted not in self._busy:
+        if hosted.needs_repair and hosted not in self._busy:
             self._busy.add(hosted)
             _log.error("partition %d: %s; the replica's rows are rebuilt", hosted.partition_id, hosted.health.reason)
             self._tasks.essential(self._repair(hosted))
@@ -106,7 +106,7 @@ class Repairs:
         offered: set[int] = set()  # the replicas that this repair has handed leadership to
         backoff = Backoff(RETRY_INTERVAL_S, RETRY_INTERVAL_MAX_S)
         try:
-            while hosted.health.is_damaged and not hosted.dropped:
+            while hosted.needs_repair:
                 if hosted.health.faults == {Damage.LOG_READ} and await self._resume_if_readable(hosted):
                     continue
                 await self._hand_over(hosted, offered)
@@ -119,7 +119,7 @@ class Repairs:
                         raise
                     self._copier.space.write_failed(error)  # the replica keeps its snapshot and waits
                     self._block(hosted, NEEDS_SPACE)
-                if hosted.health.is_damaged and not hosted.dropped:
+                if hosted.needs_repair:
                     await asyncio.sleep(pause_s)
         finally:
             self._busy.discard(hosted)
@@ -129,9 +129,9 @@ class Repairs:
 
     async def _avoid_leading(self, hosted: HostedReplica) -> None:
         """Hand over whenever the replica wins an election during its repair, since it would block its partition."""
-        while hosted.health.is_damaged and not hosted.dropped:
+        while hosted.needs_repair:
             await asyncio.sleep(RETRY_INTERVAL_S)
-            if hosted.health.is_damaged and not hosted.health.serves:
+            if hosted.needs_repair and not hosted.may_serve:
                 self._hand_overs.to_intact(hosted, HAND_OVER_TIMEOUT_S)
 
     async def _hand_over(self, hosted: HostedReplica, offered: set[int]) -> None:
@@ -241,7 +241,7 @@ class Repairs:
             await self._ask_peers(hosted)  # one whose log is damaged cannot lead, but may have a snapshot
             return pause_s
         outcomes = await self._ask_peers(hosted)
-        while hosted.health.is_damaged and not hosted.dropped:
+        while hosted.needs_repair:
             if outcomes <= {FetchOutcome.REFUSED, FetchOutcome.DAMAGED}:  # no peer has an intact snapshot
                 await self._declare_beyond_repair(hosted)
                 break

@@ -24,7 +24,7 @@ from trizone.storagenode.storage.snapshot_recovery import log_lost_state, reject
 
 async def restore_postponed(parts: NodeParts, copier: SnapshotCopier) -> None:
     """Restore the snapshots that the start has left, smallest first. Raises OSError and StoreError as a start would."""
-    postponed = [hosted for hosted in parts.replicas if hosted.store_state.is_postponed]
+    postponed = [hosted for hosted in parts.replicas if hosted.awaits_restore]
     snapshots = {hosted: parts.folder.all(hosted.partition_id, hosted.replica.replica)[-1] for hosted in postponed}
     for hosted, snapshot in sorted(snapshots.items(), key=lambda each: each[1].manifest.store_bytes):
         while not await _attempt(parts, copier, hosted, snapshot):  # noqa: ASYNC110  no event tells of free space
@@ -36,7 +36,7 @@ async def _attempt(parts: NodeParts, copier: SnapshotCopier, hosted: HostedRepli
     build = partial(copier.restore, hosted, snapshot, verifies=False)  # the background scrub checks the rows later
     size = snapshot.manifest.row_bytes or snapshot.manifest.size
     try:
-        await parts.replacer.replace(hosted, Replacement(Cause.POSTPONED, build, partial(_awaits, hosted), size))
+        await parts.replacer.replace(hosted, Replacement(Cause.POSTPONED, build, lambda: hosted.awaits_restore, size))
     except NoRoom:
         return False
     except HalfReplaced:
@@ -45,9 +45,9 @@ async def _attempt(parts: NodeParts, copier: SnapshotCopier, hosted: HostedRepli
         if is_out_of_space(error):
             parts.space.write_failed(error)
             return False
-        if _awaits(hosted):
+        if hosted.awaits_restore:
             await parts.executor.run(partial(reject_snapshot, parts.folder, snapshot, error))
-    if _awaits(hosted):  # a successful swap ends the wait, so the snapshot was of no use
+    if hosted.awaits_restore:  # a successful swap ends the wait, so the snapshot was of no use
         hosted.stop_awaiting(Cause.POSTPONED)
         if choose_sources(Offers(hosted.replica.first_position, hosted.store.applied().position)):
             hosted.state_restored()  # the log reaches back far enough to be replayed into the present store
@@ -56,7 +56,3 @@ async def _attempt(parts: NodeParts, copier: SnapshotCopier, hosted: HostedRepli
             hosted.touch()
             hosted.events.install(hosted)  # fetch the leader's snapshot
     return True
-
-
-def _awaits(hosted: HostedReplica) -> bool:
-    return hosted.store_state.is_postponed and not hosted.dropped
