@@ -42,8 +42,8 @@ def _rejoins(partition: Partition, node: NodePlace) -> bool:
 def _will_serve_later(hosted: HostedReplica) -> bool:
     """Return whether the replica is recovering, or lacks encryption keys that the key service has not refused.
 
-    The restart must wait for such keys: while that service is unreachable, the next node may be the last that has the keys
-    in memory.
+    The restart must wait for such keys: while that service is unreachable, the next node may be the last that has
+    them in memory.
     """
     if ReplicaState.RECOVERING in hosted.states:
         return True

@@ -46,7 +46,7 @@ from trizone.dynamo.table import Table
 from trizone.storagenode.core.store_errors import DAMAGE, StoreError
 from trizone.storagenode.feeds.feed import Feed
 from trizone.storagenode.feeds.index_feed import image_of
-from trizone.storagenode.replicas.states import Purpose
+from trizone.storagenode.replicas.states import StorePurpose
 from trizone.storagenode.state.changes.readers import Fill
 from trizone.storagenode.state.commands.indexes import encode_touch
 from trizone.storagenode.storage.integrity.verification import STEP_ROWS, Verification
@@ -101,7 +101,7 @@ class BlockFill:
         self._index_table = projection.index.table
         self._wake = wake
         self._epoch = feed.hosted.replica.epoch
-        self._use = feed.hosted.begin_use(Purpose.SERVE)
+        self._use = feed.hosted.begin_use(StorePurpose.SERVE)
         self._scratch: Scratch | None = shared.scratch
         fill = feed.reader.fill
         is_resumed = fill is not None and (fill.is_loading or fill.through)
@@ -157,7 +157,7 @@ class BlockFill:
     async def _next_stage(self) -> bool:
         """Send and verify the next part of the items, and return whether the backfill is done."""
         hosted = self._hosted
-        self._use = hosted.begin_use(Purpose.SERVE)
+        self._use = hosted.begin_use(StorePurpose.SERVE)
         await self._await_applied(hosted.replica.last_position)  # an earlier feed may have logged a step
         if (fill := self._fill()).done:
             return True

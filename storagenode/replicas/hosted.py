@@ -38,7 +38,7 @@ from trizone.storagenode.replicas.pending_answers import PendingAnswers
 from trizone.storagenode.replicas.replacing.causes import Cause
 from trizone.storagenode.replicas.replacing.state import StoreState
 from trizone.storagenode.replicas.split_progress import SplitProgress
-from trizone.storagenode.replicas.states import FORBIDDEN_BY, Purpose, ReplicaState, health_states
+from trizone.storagenode.replicas.states import FORBIDDEN_BY, ReplicaState, StorePurpose, health_states
 from trizone.storagenode.replicas.use import ReplicaUse
 from trizone.storagenode.space.applying import apply_entries
 from trizone.storagenode.space.disk_space import RETRY_SECONDS
@@ -120,11 +120,11 @@ class HostedReplica:
         """Whether the replica `allows` SERVE, as a plain attribute for the request path."""
         self._update_states()
 
-    def allows(self, purpose: Purpose) -> bool:
+    def allows(self, purpose: StorePurpose) -> bool:
         """Return whether none of the replica's states forbids this purpose."""
         return FORBIDDEN_BY[purpose].isdisjoint(self.states)
 
-    def begin_use(self, purpose: Purpose) -> ReplicaUse:
+    def begin_use(self, purpose: StorePurpose) -> ReplicaUse:
         """Return a handle for work that spans an `await`. It is not valid while a state forbids the purpose."""
         return ReplicaUse(self, purpose, self.partition)
 
@@ -155,7 +155,7 @@ class HostedReplica:
         if self.locked:
             states.add(ReplicaState.LOCKED)
         self._states = frozenset({ReplicaState.DROPPED} if self.dropped else states)
-        self.may_serve = FORBIDDEN_BY[Purpose.SERVE].isdisjoint(self._states)
+        self.may_serve = FORBIDDEN_BY[StorePurpose.SERVE].isdisjoint(self._states)
 
     def refusal(self, reason: common_pb2.Refusal.Reason, schema_version: int = 0) -> common_pb2.Refusal:
         """Return a refusal that names the leader's node and epoch, so that the router can retry there."""

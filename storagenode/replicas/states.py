@@ -37,7 +37,7 @@ class ReplicaState(StrEnum):
     """Its store is damaged, and its last snapshot may be the better copy."""
 
 
-class Purpose(StrEnum):
+class StorePurpose(StrEnum):
     """What a caller wants to do with a replica's store."""
 
     SERVE = auto()
@@ -62,18 +62,18 @@ _State = ReplicaState
 _GONE: Final = frozenset({_State.DROPPED, _State.CLOSED})
 _NO_ROWS: Final = _GONE | {_State.LOG_ONLY, _State.EMPTY}
 
-FORBIDDEN_BY: Final[dict[Purpose, frozenset[ReplicaState]]] = {
+FORBIDDEN_BY: Final[dict[StorePurpose, frozenset[ReplicaState]]] = {
     # `may_serve` caches this row, so it names no state of the Raft core. A replica without rows has no schema.
-    Purpose.SERVE: _GONE | {_State.LOCKED, _State.RECOVERING},
-    Purpose.CHECK: _NO_ROWS | {_State.LOCKED, _State.DAMAGED},
-    Purpose.COPY: _NO_ROWS | {_State.LOCKED, _State.DAMAGED},
-    Purpose.COMPACT: _NO_ROWS | {_State.FETCHING, _State.LOCKED, _State.DAMAGED},
+    StorePurpose.SERVE: _GONE | {_State.LOCKED, _State.RECOVERING},
+    StorePurpose.CHECK: _NO_ROWS | {_State.LOCKED, _State.DAMAGED},
+    StorePurpose.COPY: _NO_ROWS | {_State.LOCKED, _State.DAMAGED},
+    StorePurpose.COMPACT: _NO_ROWS | {_State.FETCHING, _State.LOCKED, _State.DAMAGED},
     # Locked replicas and those beyond repair take snapshots too, or they would pin the node's log.
-    Purpose.SNAPSHOT: _NO_ROWS | {_State.FETCHING, _State.WORSE_THAN_SNAPSHOT},
-    Purpose.INTACT_SNAPSHOT: _NO_ROWS | {_State.FETCHING, _State.BAD_ROWS},
+    StorePurpose.SNAPSHOT: _NO_ROWS | {_State.FETCHING, _State.WORSE_THAN_SNAPSHOT},
+    StorePurpose.INTACT_SNAPSHOT: _NO_ROWS | {_State.FETCHING, _State.BAD_ROWS},
     # A snapshot that has begun is kept even if the replica starts to fetch another, so it must still be verified.
-    Purpose.VERIFY_SNAPSHOT: _GONE | {_State.LOCKED, _State.BAD_ROWS},
-    Purpose.CHECKPOINT: _GONE | {_State.DAMAGED},
+    StorePurpose.VERIFY_SNAPSHOT: _GONE | {_State.LOCKED, _State.BAD_ROWS},
+    StorePurpose.CHECKPOINT: _GONE | {_State.DAMAGED},
 }
 
 

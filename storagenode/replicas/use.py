@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from typing import NamedTuple, Protocol
 
-from trizone.storagenode.replicas.states import Purpose
+from trizone.storagenode.replicas.states import StorePurpose
 from trizone.storagenode.state.partition import PartitionMachine
 
 
@@ -16,7 +16,7 @@ class UsedReplica(Protocol):
 
     partition: PartitionMachine
 
-    def allows(self, purpose: Purpose) -> bool:
+    def allows(self, purpose: StorePurpose) -> bool:
         """Return whether none of the replica's states forbids this purpose."""
         ...
 
@@ -25,7 +25,7 @@ class ReplicaUse(NamedTuple):
     """One use of a replica's rows. `machine` is the state machine with which it began."""
 
     hosted: UsedReplica
-    purpose: Purpose
+    purpose: StorePurpose
     machine: PartitionMachine
 
     @property

@@ -24,7 +24,7 @@ from trizone.storagenode.feeds.archive_feed import ArchiveFeeds
 from trizone.storagenode.feeds.propagation import Propagation
 from trizone.storagenode.feeds.regions import Regions
 from trizone.storagenode.replicas.hosted import HostedReplica
-from trizone.storagenode.replicas.states import Purpose
+from trizone.storagenode.replicas.states import StorePurpose
 from trizone.storagenode.serving.eventual_reads import EventualReads
 from trizone.storagenode.serving.refusals import DEADLINE, handle_damage, refuse_after_split
 from trizone.storagenode.serving.stream_waits import StreamWaits, finds_nothing
@@ -220,7 +220,7 @@ class ReadHandler:
         The read holds `size` bytes meanwhile. Reads of one table with the same `queue` wait in line. The read is
         refused if the replica is dropped or damaged, or if a snapshot replaces its state between two steps.
         """
-        use = hosted.begin_use(Purpose.SERVE)
+        use = hosted.begin_use(StorePurpose.SERVE)
 
         def step() -> bool:
             if not use.is_valid:

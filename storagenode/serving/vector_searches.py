@@ -25,7 +25,7 @@ from trizone.dynamo.errors import internal, overloaded
 from trizone.storagenode.connections.backlog import QueuedRequest
 from trizone.storagenode.connections.router_connection import Responder
 from trizone.storagenode.replicas.hosted import HostedReplica
-from trizone.storagenode.replicas.states import Purpose
+from trizone.storagenode.replicas.states import StorePurpose
 from trizone.storagenode.replicas.use import ReplicaUse
 from trizone.storagenode.state.partition import PartitionMachine
 
@@ -100,7 +100,10 @@ class VectorSearches:
         assert space is not None
         assert self.cache is not None
         if machine not in self._blocks:
-            self._blocks[machine] = hosted.begin_use(Purpose.SERVE), (blocks := ReplicaBlocks(self.cache, hosted.store))
+            self._blocks[machine] = (
+                hosted.begin_use(StorePurpose.SERVE),
+                (blocks := ReplicaBlocks(self.cache, hosted.store)),
+            )
             machine.before_write = blocks.before_write
         return VectorSearch(query, hosted.keys, space, self._blocks[machine][1])
 
@@ -122,7 +125,7 @@ class SearchRun:
 
     def __init__(self, searches: VectorSearches, hosted: HostedReplica, responder: Responder) -> None:
         self._searches = searches
-        self._hosted, self._use = hosted, hosted.begin_use(Purpose.SERVE)
+        self._hosted, self._use = hosted, hosted.begin_use(StorePurpose.SERVE)
         self._responder = responder
         self._query = responder.request.query
         self._search: VectorSearch | None = None

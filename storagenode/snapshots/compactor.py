@@ -15,7 +15,7 @@ from typing import Final
 from trizone.dynamo.backoff import Backoff
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.node_parts import NodeParts
-from trizone.storagenode.replicas.states import Purpose
+from trizone.storagenode.replicas.states import StorePurpose
 from trizone.storagenode.snapshots.copier import SnapshotCopier, is_wasteful
 from trizone.storagenode.storage.snapshot_folder import Snapshot
 
@@ -98,7 +98,7 @@ class Compactor:
 
 def _may_compact(hosted: HostedReplica) -> bool:
     """Return whether the store may be compacted now. A split or a repair writes a new file anyway."""
-    if not hosted.allows(Purpose.COMPACT):
+    if not hosted.allows(StorePurpose.COMPACT):
         return False
     # `observers` are running copies of the store, as for a split.
     return not hosted.partition.observers and hosted.partition.split is None

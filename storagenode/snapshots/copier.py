@@ -27,7 +27,7 @@ from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.replicas.replacing.causes import Cause
 from trizone.storagenode.replicas.replacing.replacer import Replacement
-from trizone.storagenode.replicas.states import Purpose
+from trizone.storagenode.replicas.states import StorePurpose
 from trizone.storagenode.snapshots.walking import RowsDamaged, require_whole
 from trizone.storagenode.state.locked import has_deferred
 from trizone.storagenode.state.partition import PartitionMachine
@@ -114,12 +114,12 @@ class SnapshotCopier:
         Raises StoreBroken if the store cannot be synced.
         """
         async with self.bulk:
-            if not hosted.allows(Purpose.SNAPSHOT):
+            if not hosted.allows(StorePurpose.SNAPSHOT):
                 return True
             if not self._has_space(hosted):
                 return False
             await self._sync(hosted)
-            use = hosted.begin_use(Purpose.COMPACT)
+            use = hosted.begin_use(StorePurpose.COMPACT)
             try:
                 snapshot = await self._take(hosted)
             except (OSError, StoreError) as error:
@@ -148,7 +148,7 @@ class SnapshotCopier:
         """Write a snapshot, record it in the log and delete older ones. Return None if there is nothing to keep."""
         partition, replica = hosted.partition_id, hosted.replica.replica
         log_bytes = self._log.appended_bytes(partition)
-        if not hosted.allows(Purpose.SNAPSHOT):
+        if not hosted.allows(StorePurpose.SNAPSHOT):
             return None
         # A packed copy holds rows, and a paged one the file's pages.
         # Only the paged form keeps the intact rows of a store whose order is damaged.
@@ -222,7 +222,7 @@ class SnapshotCopier:
         found damage is also reported for repair.
         """
         try:
-            if hosted.allows(Purpose.VERIFY_SNAPSHOT):
+            if hosted.allows(StorePurpose.VERIFY_SNAPSHOT):
                 with contextlib.suppress(StoreLocked):
                     await require_whole(hosted.store, self._executor, self.pace.take, walk)
         except RowsDamaged as error:
@@ -239,7 +239,7 @@ class SnapshotCopier:
         A replica whose store is lost or damaged keeps the snapshot, since it could take no other.
         """
         async with self.bulk:
-            can_take_another = hosted.allows(Purpose.INTACT_SNAPSHOT)
+            can_take_another = hosted.allows(StorePurpose.INTACT_SNAPSHOT)
             if not (can_take_another and self.space.request(snapshot.manifest.store_bytes)):
                 return
             try:
@@ -298,7 +298,7 @@ class SnapshotCopier:
 
     async def _compact(self, hosted: HostedReplica, snapshot: Snapshot) -> None:
         """Replace the store's file by one restored from `snapshot`, if that can catch up with the replica."""
-        use = hosted.begin_use(Purpose.COMPACT)
+        use = hosted.begin_use(StorePurpose.COMPACT)
 
         def is_wanted() -> bool:
             """Return whether the store and snapshot are still the same: another replacement may have come first."""
@@ -322,7 +322,7 @@ class SnapshotCopier:
 
     async def _catch_up(self, hosted: HostedReplica, snapshot: Snapshot, store: Store) -> None:
         """Replay the log into a store from `snapshot`, up to the replica's applied position if possible."""
-        if not hosted.allows(Purpose.COMPACT):
+        if not hosted.allows(StorePurpose.COMPACT):
             return
         if has_deferred(store):
             raise StoreLocked("its snapshot was taken while it was locked")
@@ -331,7 +331,7 @@ class SnapshotCopier:
         size, first_lag = CATCH_UP_BYTES, hosted.partition.applied.position - machine.applied.position
         for _ in range(CATCH_UP_ROUNDS):
             applied = hosted.partition.applied.position
-            if not hosted.allows(Purpose.COMPACT) or machine.applied.position == applied:
+            if not hosted.allows(StorePurpose.COMPACT) or machine.applied.position == applied:
                 return
             if applied - machine.applied.position > first_lag:
                 size = min(2 * size, CATCH_UP_GROWTH_MAX * CATCH_UP_BYTES)
@@ -368,7 +368,7 @@ def _reporting_damage(hosted: HostedReplica) -> Iterator[None]:
 def _frozen_walk(hosted: HostedReplica) -> Iterator[RowWalk | None]:
     """Keep the store's present rows for their verification. Yield None if they cannot be verified."""
     walk = None
-    if hosted.allows(Purpose.VERIFY_SNAPSHOT) and not hosted.store.keys.missing:
+    if hosted.allows(StorePurpose.VERIFY_SNAPSHOT) and not hosted.store.keys.missing:
         with _reporting_damage(hosted):
             walk = hosted.store.begin_walk(frozen=True)
     try:

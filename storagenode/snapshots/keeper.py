@@ -18,7 +18,7 @@ from typing import Final
 from trizone.cluster.runtime.waiting import wait_at_most
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.node_parts import NodeParts
-from trizone.storagenode.replicas.states import Purpose
+from trizone.storagenode.replicas.states import StorePurpose
 from trizone.storagenode.snapshots.compactor import Compactor
 from trizone.storagenode.snapshots.copier import SnapshotCopier
 from trizone.storagenode.snapshots.trimmer import LogTrimmer
@@ -139,7 +139,7 @@ class SnapshotKeeper:
 
     def _is_sound(self, hosted: HostedReplica, now: float) -> bool:
         """Return whether the replica can take a verified snapshot, and has not just failed to."""
-        return hosted.allows(Purpose.COMPACT) and self._retry_at.get(hosted.partition_id, now) <= now
+        return hosted.allows(StorePurpose.COMPACT) and self._retry_at.get(hosted.partition_id, now) <= now
 
     def _paying(self) -> list[HostedReplica]:
         """Return the replicas whose snapshots together free more log than they cost."""
@@ -171,7 +171,7 @@ class SnapshotKeeper:
         ready = [
             hosted
             for hosted in self._replicas
-            if hosted.allows(Purpose.SNAPSHOT) and self._may_try(hosted.partition_id, now)
+            if hosted.allows(StorePurpose.SNAPSHOT) and self._may_try(hosted.partition_id, now)
         ]
         for hosted in ready:
             logged = self._copier.logged_since(hosted.partition_id)

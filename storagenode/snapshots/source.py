@@ -26,7 +26,7 @@ from trizone.cluster.wire import replication_pb2
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.replicas.peers import replica_on
-from trizone.storagenode.replicas.states import Purpose
+from trizone.storagenode.replicas.states import StorePurpose
 from trizone.storagenode.snapshots.copier import SnapshotCopier
 from trizone.storagenode.snapshots.keeper import SnapshotKeeper
 from trizone.storagenode.snapshots.trimmer import LogTrimmer
@@ -139,7 +139,7 @@ class SnapshotSource:
     def _can_supply(self, hosted: HostedReplica, request: replication_pb2.SnapshotRequest) -> bool:
         """Return whether the replica has a trustworthy snapshot for this request, or may take one."""
         if hosted.health.is_damaged:
-            return hosted.allows(Purpose.INTACT_SNAPSHOT) and request.position <= hosted.store.applied().position
+            return hosted.allows(StorePurpose.INTACT_SNAPSHOT) and request.position <= hosted.store.applied().position
         return not hosted.needs_snapshot  # two such replicas must not wait for each other
 
     async def _answer(self, hosted: HostedReplica, request: replication_pb2.SnapshotRequest) -> _Reply:
@@ -191,7 +191,7 @@ class SnapshotSource:
         if (
             behind <= STALE_BYTES
             or behind <= STALE_SHARE * hosted.store.space().live
-            or not hosted.allows(Purpose.SNAPSHOT)
+            or not hosted.allows(StorePurpose.SNAPSHOT)
         ):
             return False
         if now - self._renewed_at.get(partition, -inf) < IDLE_SECONDS:

@@ -15,7 +15,7 @@ from typing import Final
 from trizone.cluster.settings import DEFAULT_LOG_BYTES_MAX
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.node_parts import NodeParts
-from trizone.storagenode.replicas.states import Purpose
+from trizone.storagenode.replicas.states import StorePurpose
 from trizone.storagenode.snapshots.trimming import (
     KEEP_FOR_ALL,
     KEEP_FOR_LIVE,
@@ -65,7 +65,9 @@ class LogTrimmer:
         """Record which segments are full and what log replicas no longer need, then trim."""
         self._ages.observe(self._log.oldest_segment, self._log.current_segment, self._clock.boottime())
         if self._log.size > DEFAULT_LOG_BYTES_MAX // 4 or self._space.log_bound > DEFAULT_LOG_BYTES_MAX:
-            stored = {hosted: hosted.store.space().live for hosted in self._replicas if hosted.allows(Purpose.SNAPSHOT)}
+            stored = {
+                hosted: hosted.store.space().live for hosted in self._replicas if hosted.allows(StorePurpose.SNAPSHOT)
+            }
             self._adapt_bound(self._space.log_bound, sum(stored.values()), self._spare_bytes(stored))
         self._release_log_replica_entries()
         self.trim()

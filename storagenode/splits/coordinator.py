@@ -28,7 +28,7 @@ from trizone.replication.quorum import is_majority
 from trizone.storagenode.core.store_errors import DAMAGE
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.node_parts import NodeParts
-from trizone.storagenode.replicas.states import Purpose
+from trizone.storagenode.replicas.states import StorePurpose
 from trizone.storagenode.splits.children import SplitPlan
 from trizone.storagenode.splits.cuts import CutSearch
 from trizone.storagenode.splits.members import MemberCalls
@@ -76,7 +76,7 @@ class SplitCoordinator:
 
     def _is_due(self, hosted: HostedReplica, order: Split) -> bool:
         """Return whether the order still stands, and the replica is an intact, serving leader that is not sealed."""
-        return hosted.owns_keys and hosted.allows(Purpose.COPY) and self._order(hosted) == order
+        return hosted.owns_keys and hosted.allows(StorePurpose.COPY) and self._order(hosted) == order
 
     async def _run(self, hosted: HostedReplica) -> None:
         while self._has_work(hosted):

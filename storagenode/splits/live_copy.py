@@ -19,7 +19,7 @@ from trizone.cluster.key_range import KeyRange
 from trizone.cluster.runtime.executor import BlockingExecutor
 from trizone.cluster.runtime.pace import Pace, TimeShare
 from trizone.storagenode.replicas.hosted import HostedReplica
-from trizone.storagenode.replicas.states import Purpose
+from trizone.storagenode.replicas.states import StorePurpose
 from trizone.storagenode.storage.range_copy import STEP_BYTES, RangeCopy, Target
 from trizone.storagenode.storage.store import Restoration, Staged, StoreError, Stores, WriteBatch
 
@@ -61,7 +61,7 @@ class LiveCopy:
         self.staged = staged
         self.rows = rows
         self._hosted = hosted
-        self._use = hosted.begin_use(Purpose.COPY)
+        self._use = hosted.begin_use(StorePurpose.COPY)
         self._executor = executor
         self._pace = pace
         self._share = share
@@ -177,7 +177,7 @@ class LiveCopies:
         try:
             try:
                 staged = await self._executor.run(stage)
-                if not hosted.allows(Purpose.COPY) or (hosted.store.encrypted and not encrypts):
+                if not hosted.allows(StorePurpose.COPY) or (hosted.store.encrypted and not encrypts):
                     raise SourceReplaced("the replica's state was replaced")
                 for each in staged if encrypts else ():
                     each.store.keys = hosted.store.keys

@@ -26,7 +26,7 @@ from trizone.storagenode.core.store_errors import StoreError, StoreFull
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.replacing.causes import Cause
 from trizone.storagenode.replicas.replacing.replacer import HalfReplaced, has_room
-from trizone.storagenode.replicas.states import Purpose
+from trizone.storagenode.replicas.states import StorePurpose
 from trizone.storagenode.space.disk_space import DiskSpace
 from trizone.storagenode.splits.children import Children, SplitPlan, awaits_first_state, plan_of
 from trizone.storagenode.splits.live_copy import LiveCopy, SourceReplaced
@@ -102,7 +102,7 @@ class Participant:
     def will_endow(self, child: HostedReplica) -> bool:
         """Whether the child gets its state from this replica, and so needs no snapshot from its leader."""
         lineage = self.hosted.partition.lineage
-        if lineage.seal is None or lineage.released_at or self._failure or not self.hosted.allows(Purpose.COPY):
+        if lineage.seal is None or lineage.released_at or self._failure or not self.hosted.allows(StorePurpose.COPY):
             return False
         return child in self._children.hosted(self.hosted, lineage.seal) and awaits_first_state(child, lineage.seal)
 
@@ -117,7 +117,7 @@ class Participant:
             # quorum would keep other nodes from trimming their logs.
             if seal is not None:
                 await self._children.open(hosted, seal)
-            if hosted.allows(Purpose.COPY):
+            if hosted.allows(StorePurpose.COPY):
                 await self._step(seal)
             if self._release.is_complete(hosted):
                 return

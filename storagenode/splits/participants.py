@@ -14,7 +14,7 @@ from trizone.cluster.key_range import KeyRange, Split
 from trizone.cluster.wire.replication_pb2 import SplitReply, SplitRequest
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.node_parts import NodeParts
-from trizone.storagenode.replicas.states import Purpose
+from trizone.storagenode.replicas.states import StorePurpose
 from trizone.storagenode.splits.children import SplitPlan
 from trizone.storagenode.splits.participant import COPIES, Participant
 
@@ -66,7 +66,12 @@ class Participants:
         """Prepare the split if the request has a cut and the disk has space, and report the replica's progress."""
         hosted = self._replicas.get(request.partition)
         meant = (request.cluster_id, request.to_node) == (self._identity.cluster_id, self._identity.node)
-        if not meant or hosted is None or hosted.replica.replica != request.replica or not hosted.allows(Purpose.COPY):
+        if (
+            not meant
+            or hosted is None
+            or hosted.replica.replica != request.replica
+            or not hosted.allows(StorePurpose.COPY)
+        ):
             return SplitReply(state=SplitReply.ABSENT)
         if hosted.partition.split is not None:  # already sealed
             return self.of(hosted).status()

@@ -17,7 +17,7 @@ from typing import Final
 from trizone.storagenode.core.store_errors import StoreBroken, StoreFull
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.node_parts import NodeParts
-from trizone.storagenode.replicas.states import Purpose
+from trizone.storagenode.replicas.states import StorePurpose
 from trizone.storagenode.storage.checkpoints.keeping import Checkpoints
 from trizone.storagenode.storage.checkpoints.schedule import CheckpointStep, Schedule, Unsaved
 
@@ -80,7 +80,7 @@ class Checkpointing:
             seen.unsaved_since = now
         if now < seen.not_before:
             return
-        is_allowed = hosted.allows(Purpose.CHECKPOINT)
+        is_allowed = hosted.allows(StorePurpose.CHECKPOINT)
         action = self._decide(hosted, checkpoints, seen, now) if is_allowed else CheckpointStep.REVOKE
         if action is CheckpointStep.REVOKE and checkpoints.is_pinning:
             self._due.pop(hosted.partition_id, None)
@@ -118,7 +118,7 @@ class Checkpointing:
 
     async def _take(self, hosted: HostedReplica) -> None:
         checkpoints = hosted.store.checkpoints
-        if checkpoints is None or checkpoints.is_current or not hosted.allows(Purpose.CHECKPOINT):
+        if checkpoints is None or checkpoints.is_current or not hosted.allows(StorePurpose.CHECKPOINT):
             return
         try:
             finish = checkpoints.begin()

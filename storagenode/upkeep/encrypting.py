@@ -22,7 +22,7 @@ from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.replicas.replacing.causes import Cause
 from trizone.storagenode.replicas.replacing.replacer import Replacement, has_room
-from trizone.storagenode.replicas.states import Purpose
+from trizone.storagenode.replicas.states import StorePurpose
 from trizone.storagenode.snapshots.snapshots import Snapshots
 from trizone.storagenode.splits.live_copy import Destination, LiveCopies, LiveCopy, SourceReplaced
 from trizone.storagenode.storage import layout
@@ -159,5 +159,7 @@ def _may_rewrite(hosted: HostedReplica) -> bool:
         return False
     is_being_read = machine.observers or hosted.unverified_copies
     return (
-        hosted.allows(Purpose.COPY) and not is_being_read and (machine.split is None or machine.lineage.released_at > 0)
+        hosted.allows(StorePurpose.COPY)
+        and not is_being_read
+        and (machine.split is None or machine.lineage.released_at > 0)
     )

@@ -14,7 +14,7 @@ from trizone.cluster.wire import node_pb2
 from trizone.storagenode.core.store_errors import DAMAGE, StoreError
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.node_parts import NodeParts
-from trizone.storagenode.replicas.states import Purpose
+from trizone.storagenode.replicas.states import StorePurpose
 from trizone.storagenode.storage.integrity.verification import STEP_ROWS, Verification
 
 APPLY_POLLS, APPLY_POLL_INTERVAL_S = 200, 0.01
@@ -55,7 +55,7 @@ class LoadChecks:
         steps = JobSteps(self._share)
         try:
             verification = Verification(hosted.store)
-            while hosted.allows(Purpose.CHECK):
+            while hosted.allows(StorePurpose.CHECK):
                 if verification.step(self._share.step_size(STEP_ROWS)):
                     self.verified += 1
                     return
@@ -70,7 +70,7 @@ async def _await_applied(hosted: HostedReplica) -> None:
     """Wait until the store has the last rows of the load, which were acknowledged as soon as they were logged."""
     position = hosted.replica.last_position
     for _ in range(APPLY_POLLS):
-        if hosted.partition.applied.position >= position or not hosted.allows(Purpose.CHECK):
+        if hosted.partition.applied.position >= position or not hosted.allows(StorePurpose.CHECK):
             return
         if hosted.applying.entries:
             hosted.events.apply_later(hosted, soon=True)

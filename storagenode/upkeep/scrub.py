@@ -22,7 +22,7 @@ from trizone.storagenode.core.store_errors import DAMAGE, StoreLocked
 from trizone.storagenode.replicas.health import Damage
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.node_parts import NodeParts
-from trizone.storagenode.replicas.states import Purpose, ReplicaState
+from trizone.storagenode.replicas.states import ReplicaState, StorePurpose
 from trizone.storagenode.snapshots.walking import ROW_BYTES, steps
 from trizone.storagenode.state.row_agreement import judge
 from trizone.storagenode.storage.integrity.verification import require_intact
@@ -126,12 +126,12 @@ class Scrub:
 
     async def check(self, hosted: HostedReplica) -> None:
         """Verify one replica's rows and their sum, and report any damage for repair."""
-        if not hosted.allows(Purpose.CHECK):
+        if not hosted.allows(StorePurpose.CHECK):
             return
         rows_counted, work = 0, 0
         try:
             async for walk in steps(hosted.store, self._executor):
-                if walk.void or not hosted.allows(Purpose.CHECK):
+                if walk.void or not hosted.allows(StorePurpose.CHECK):
                     return
                 self.rows_checked += walk.rows - rows_counted
                 rows_counted = walk.rows
@@ -144,7 +144,7 @@ class Scrub:
         except StoreLocked:
             return
         except DAMAGE as error:
-            if hosted.allows(Purpose.CHECK):
+            if hosted.allows(StorePurpose.CHECK):
                 self.wrong_sums += isinstance(error, StoreBroken)
                 hosted.found_damage(error)
 
@@ -185,7 +185,7 @@ class Scrub:
         own_sums: dict[int, dict[int, int]] = {}  # by partition and position
         for hosted in self._replicas:
             # Only unsplit partitions are compared: sealed replicas release their rows at different times.
-            if not (hosted.owns_keys and hosted.allows(Purpose.CHECK)):
+            if not (hosted.owns_keys and hosted.allows(StorePurpose.CHECK)):
                 continue
             known = hosted.partition.row_sums.known()  # by log position
             if self._agreed.get(hosted.partition_id) == (max(known), hosted.replica.membership.version):
@@ -269,7 +269,7 @@ class Scrub:
                 continue
             if query.differs:
                 self._repair_diverged(hosted)
-            if not hosted.allows(Purpose.CHECK):
+            if not hosted.allows(StorePurpose.CHECK):
                 continue
             known = hosted.partition.row_sums.known()
             positions = [position for position in query.positions if position in known]

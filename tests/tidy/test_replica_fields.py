@@ -37,7 +37,7 @@ def intrusions(module):
 
 def test_no_other_module_assigns_a_field_of_a_replica():
     paths = [path for path in python_files(*PACKAGES) if re.search(r"\bhosted\b", (ROOT / path).read_text())]
-    assert OWNER in paths
+    assert "storagenode/replicas/registry.py" in paths
     assert not {path: found for path in paths if path != OWNER and (found := intrusions(tree(path)))}
 
 

@@ -20,7 +20,7 @@ from trizone.storagenode.log.segments import Segments
 from trizone.storagenode.replicas import hosted as hosting
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.node_keys import NodeKeys
-from trizone.storagenode.replicas.states import FORBIDDEN_BY, Purpose, ReplicaState
+from trizone.storagenode.replicas.states import FORBIDDEN_BY, ReplicaState, StorePurpose
 from trizone.storagenode.serving.dispatch import Dispatcher
 from trizone.storagenode.snapshots import trimmer
 from trizone.storagenode.state.commands.indexes import encode_read
@@ -113,7 +113,7 @@ def missing_key_is_damage():
 
     with (
         replaced(ReplicaKeys, "require", broken),
-        patch.dict(FORBIDDEN_BY, {Purpose.CHECK: FORBIDDEN_BY[Purpose.CHECK] - {ReplicaState.LOCKED}}),
+        patch.dict(FORBIDDEN_BY, {StorePurpose.CHECK: FORBIDDEN_BY[StorePurpose.CHECK] - {ReplicaState.LOCKED}}),
     ):
         yield
 

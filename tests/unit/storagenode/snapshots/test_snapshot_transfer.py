@@ -25,7 +25,7 @@ from trizone.cluster.settings import DEFAULT_SNAPSHOT_BYTES_PER_SECOND
 from trizone.cluster.wire import replication_pb2
 from trizone.replication.messages import FIRST_OF_EPOCH, Append, Entry
 from trizone.storagenode.replicas.health import Damage, Found
-from trizone.storagenode.replicas.states import Purpose
+from trizone.storagenode.replicas.states import StorePurpose
 from trizone.storagenode.snapshots.installer import CALL_TIMEOUT_S, FetchOutcome, _Fetch
 from trizone.storagenode.snapshots.source import METHOD
 from trizone.storagenode.storage.snapshot_folder import Snapshot, SnapshotFolder, SnapshotReader, SnapshotWriter
@@ -242,12 +242,12 @@ def test_a_replica_that_gets_its_state_elsewhere_takes_no_snapshot_until_its_fet
 
         def derived(_, reply):
             hosted.replica.snapshots.cancel_repair()
-            may_take.append(hosted.allows(Purpose.SNAPSHOT))
+            may_take.append(hosted.allows(StorePurpose.SNAPSHOT))
             return reply
 
         transfer.wire.fault = derived
         await transfer.target.installer.mend(hosted, LEADER)
-        assert [*may_take, hosted.allows(Purpose.SNAPSHOT)] == [False, True]
+        assert [*may_take, hosted.allows(StorePurpose.SNAPSHOT)] == [False, True]
 
     run(story)
 

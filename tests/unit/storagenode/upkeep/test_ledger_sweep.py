@@ -94,7 +94,7 @@ DOUBTS = {
     "mark in flight": lambda sweep: sweep.mark(applied=False),
     "commit in flight": lambda sweep: (sweep.mark(), sweep.leader.decide(finish("ours", ("a", 2), commit=True))),
     "no lease": Sweep.lose_lease,
-    "follower or sealed": lambda sweep: setattr(sweep.participant, "held", []),
+    "follower or sealed": lambda sweep: setattr(sweep.participant.splitting, "held", []),
     "on another node": lambda sweep: sweep.node.drop(sweep.participant),
 }
 
