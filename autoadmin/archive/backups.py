@@ -4,7 +4,7 @@ A backup is a moment in the table's archived history. Its *contents* are the *ru
 that restore that moment: those of a snapshot, and those with the changes between the snapshot and the moment. The
 backup's own manifest lists them, so that they stay when the table's manifest drops them.
 
-A *system backup* is the one taken when a table is deleted; only such a backup has `expires` set. A *parent* is the
+A *system backup* is taken when a table is deleted or set back; only such a backup has `expires` set. A *parent* is the
 archive folder from which this cluster's history forked, after a rollback or a copy of the cluster.
 
 `saved` is the table's manifest as last written (`TableManifest`). These of its attributes matter here:
@@ -68,6 +68,7 @@ class _Verification:
     contents: Contents
     position: bytes = ALL_KEYS.low
     items: int = 0
+    size: int = 0
     pages: AsyncGenerator[list[PastItem], None] | None = None
     uncopied: list[Run] | None = None
     """The runs that are only in a parent's folder."""
@@ -143,7 +144,7 @@ class BackupKeeper:
         """Advance the verification of the unfinished backups with the earliest moment. Return whether there was work.
 
         Backups of the same moment share one verification. A user's backup waits until the table's manifest covers its
-        moment. A system backup does not wait: its table is deleted, so no more changes will arrive.
+        moment. A system backup does not wait: its history has ended, so no more changes will arrive.
         """
         by_time: dict[int, dict[str, Backup]] = {}
         for key, backup in creating.items():
@@ -266,14 +267,14 @@ class BackupKeeper:
         """
         pages = reading.pages or items_at(self._folder, reading.contents, KeyRange(reading.position, ALL_KEYS.high))
         reading.pages = None
-        size = 0
+        size_before = reading.size
         steps = JobSteps(self._context.share)
         async for page in pages:
             await steps.rest()
             reading.position = next_key(page[-1].key)
             reading.items += len(page)
-            size += sum(item.size for item in page)
-            if size >= manifests.RUN_BYTES:
+            reading.size += sum(item.size for item in page)
+            if (size := reading.size - size_before) >= manifests.RUN_BYTES:
                 reading.pages = pages
                 await self._context.pace_backup(size // READ_SPEEDUP)
                 return False
@@ -294,7 +295,9 @@ class BackupKeeper:
         contents = replace(reading.contents, items=reading.items)
         await self._writer.claim.renew()
         finished = {
-            key: await self._publish(key, replace(backup, items=reading.items), contents)
+            key: await self._publish(
+                key, replace(backup, items=reading.items, size=backup.size or reading.size), contents
+            )
             for key, backup in backups.items()
         }
         await self._update_catalog(finished)

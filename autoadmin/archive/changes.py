@@ -30,6 +30,8 @@ from trizone.cluster.archive import manifest as manifests
 from trizone.cluster.archive.encoding import CHANGES, ChangeRow
 from trizone.cluster.archive.manifest import Cursor, TableManifest
 from trizone.cluster.archive.periods import FOREVER
+from trizone.cluster.catalog.recoveries import AHEAD
+from trizone.cluster.catalog.setbacks import setback_of
 from trizone.cluster.catalog.topology import Partition, PartitionState
 from trizone.cluster.requests.executor import Executor
 from trizone.cluster.wire import storage_pb2
@@ -43,6 +45,10 @@ HELD_BYTES: Final = 64 << 10
 
 class GapError(Exception):
     """A partition no longer has changes that the archive lacks."""
+
+
+class SetBackError(GapError):
+    """A forced recovery has set the table back, so the archive may have changes that the table lacks."""
 
 
 def timed(rows: list[ChangeRow], through: int, now: int) -> list[ChangeRow]:
@@ -198,6 +204,10 @@ class ChangeCopy:
             reply = await read_partition(self._calls, partition, request)
         except ApiError as error:
             return error
+        # The jump of the epoch shows `trizone node recover` before the catalog does.
+        is_forced = reply.archive.epoch - cursor.epoch > AHEAD // 2
+        if is_forced or setback_of(self._calls.topology, partition.table).id != self._writer.saved.setback:
+            return SetBackError()
         if reply.archive.diverged:
             reason = f"the archive has changes of partition {partition_id} that its log lacks"
             # The cluster was rolled back or copied. DivergedError moves it to a new archive folder. With an `inherited`

@@ -2,7 +2,7 @@
 
 The archive *follows* a table while it copies the table's changes. A backup is a moment in those changes, which its
 `source` names together with the *root*, the folder of a cluster's history. A *manifest* lists the objects of a table or
-of a backup. A *system backup* is taken when a table is deleted; only such a backup has `expires` set.
+of a backup. A *system backup* is taken when a table is deleted or set back; only such a backup has `expires` set.
 
 The functions `with_...` and `without_...` return a catalog change, or None if there is nothing to change.
 """
@@ -63,6 +63,11 @@ class Needs:
     """By the id of a job that found an object damaged: a text that contains the object's name."""
     follows: bool = False
     """Whether the archive needs the table's changes."""
+
+    @property
+    def is_backing_up(self) -> bool:
+        """Whether an unfinished backup needs the live table, as no system backup does."""
+        return any(not backup.expires for backup in self.creating.values())
 
     def missing_from(self, manifest: TableManifest) -> list[Period]:
         """Return the periods of finished backups and jobs that the manifest lacks."""
@@ -177,7 +182,7 @@ def with_backup_moments(
     changed: dict[str, Backup | None] = {}
     for key in keys:
         backup = BACKUPS.get(catalog.topology.records, key)
-        if backup is None or backup.available:
+        if backup is None or backup.available or backup.expires:
             continue
         if backup.source is None and cut is not None:
             changed[key] = replace(backup, source=cut.source, items=cut.items, size=cut.size, exact=cut.exact)

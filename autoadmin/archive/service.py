@@ -18,7 +18,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import itertools
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from functools import partial
 from typing import Final
 
@@ -39,8 +39,10 @@ from trizone.autoadmin.archive.table_archiver import TableArchiver
 from trizone.autoadmin.catalog.changes import Catalog, CatalogChange
 from trizone.autoadmin.consensus.member import NotLeader
 from trizone.autoadmin.executor import Control, Make
+from trizone.cluster.archive.later_states import ArchivedState, archived_states
 from trizone.cluster.archive.manifest import TableManifest
 from trizone.cluster.archive.records import OWN, ROOTS, ArchiveRoot
+from trizone.cluster.catalog.recoveries import PartitionLoss
 from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.clients.admin import AdminClient
 from trizone.cluster.clients.archive import PROBE_AGAIN_S, PROBES, ArchiveClient
@@ -209,6 +211,10 @@ class ArchiveService:
             reply.agreed_time = self._clock.wall()
         return reply
 
+    async def later_states(self, topology: Topology, losses: Iterable[PartitionLoss]) -> list[ArchivedState]:
+        """Compare the archive with the survivors of a planned recovery. This only reads, and works on any member."""
+        return await archived_states(self._store, topology, losses, self._clock.wall())
+
     async def last_cut(self, table: Table) -> Cut | None:
         """Flush a table before its deletion, and return its system backup's moment; None if its recovery is off.
 
@@ -216,8 +222,8 @@ class ArchiveService:
         """
         cut = await self._flush(table.id, for_deletion=True)
         needs = self._table_needs(table.id)
-        # `creating` has the unfinished backups, and `days` is the recovery window, which is 0 if recovery is off.
-        if needs.creating or (needs.days and cut is None):
+        # `days` is the recovery window, which is 0 if recovery is off.
+        if needs.is_backing_up or (needs.days and cut is None):
             raise resource_in_use(
                 f"Attempt to change a resource which is still in use: Table is being backed up: {table.name}. Retry "
                 "later, or disable its point-in-time recovery and delete its unfinished backups"
@@ -272,7 +278,7 @@ class ArchiveService:
         if is_locked:
             return manifest.is_current and manifest.snapshots[-1].first >= manifest.sealed_since
         has_snapshot_after_damage = manifest.snapshots[-1].first >= manifest.damaged_at
-        return cut.exact and has_snapshot_after_damage and not self._table_needs(cut.source.table).creating
+        return cut.exact and has_snapshot_after_damage and not self._table_needs(cut.source.table).is_backing_up
 
     def _table_archiver(self, table: int) -> TableArchiver | None:
         return None if self._archiver is None else self._archiver.tables.get(table)

@@ -17,6 +17,7 @@ manifest in this folder yet.
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import logging
 from collections.abc import Callable, Iterator
 from functools import partial
@@ -26,9 +27,10 @@ from msgspec.structs import replace
 
 from trizone.autoadmin.archive.ages import latest_possible_ms
 from trizone.autoadmin.archive.backups import BackupKeeper
-from trizone.autoadmin.archive.changes import ChangeCopy, GapError
+from trizone.autoadmin.archive.changes import ChangeCopy, GapError, SetBackError
 from trizone.autoadmin.archive.claim import DivergedError, FolderClaim
 from trizone.autoadmin.archive.context import ArchiverContext, lock_reason
+from trizone.autoadmin.archive.lost_history import end_lost_history
 from trizone.autoadmin.archive.needs import Cut, Needs, with_backup_moments
 from trizone.autoadmin.archive.snapshot import SnapshotCopy
 from trizone.autoadmin.archive.sweep import Sweeper
@@ -39,6 +41,7 @@ from trizone.autoadmin.consensus.member import LeadershipLost, NotLeader
 from trizone.cluster.archive.encoding import ArchiveKeyError
 from trizone.cluster.archive.manifest import TableManifest, closed, needs_snapshot
 from trizone.cluster.archive.records import Backup
+from trizone.cluster.catalog.setbacks import setback_of
 from trizone.cluster.features import Feature
 from trizone.cluster.objects.store import ObjectStoreError, StoreFullError
 from trizone.cluster.runtime.waiting import wait_at_most
@@ -51,6 +54,8 @@ IDLE_SAVE_MS: Final = 3_600_000
 """An idle table's manifest is saved once it is this far behind `TableArchiver.through`."""
 RETRY_INTERVAL_S: Final = 0.25
 """The pause after a failed step while a caller waits for a flush."""
+SETBACK_WAIT_S: Final = 15.0
+"""How long the catalog may take to record a setback that a partition has shown. A later record costs another backup."""
 SETTLE_S = 10.0
 """After this long without a change, the manifest is written again, so that the spare (the one before it) restores the
 same items. Nodes keep the last changes until then.
@@ -232,6 +237,8 @@ class TableArchiver:
             # A spare means that the folder was written before, so it may hold garbage already.
             if writer.spare_name or not self._needs().follows:
                 self._sweeper.soon()
+        if self._is_set_back():
+            await self._end_lost_history()
         await self._use_current_keys()
         waiting = [each for each in self._flush_waiters if not each.done()]
         needs = self._needs()
@@ -248,9 +255,7 @@ class TableArchiver:
             try:
                 cut = await self._follow(needs, flush=bool(waiting))
             except GapError as gap:
-                if self._needs().follows:
-                    _log.warning("table %d loses its recovery window and unfinished backups: %s", self._table, gap)
-                await self._stop_following()
+                await self._handle_gap(gap)
                 return
             except (ApiError, StoreFullError, ArchiveKeyError):
                 await self._maintain()  # the other partitions go on adding runs, and only pruning frees space
@@ -264,6 +269,26 @@ class TableArchiver:
         if self._table not in self._context.needs() and self._sweeper.is_empty and not self._upkeep.is_busy:
             await writer.delete_manifests()
             self._is_finished = True
+
+    def _is_set_back(self) -> bool:
+        return setback_of(self._context.control.topology, self._table).id != self.manifest.setback
+
+    async def _end_lost_history(self) -> None:
+        self._changes = self._snapshot = self._clock = None
+        self._sweeper.forget()
+        await end_lost_history(self._writer, self._context)
+
+    async def _handle_gap(self, gap: GapError) -> None:
+        """Stop following the table, and keep its last state if a forced recovery has caused the gap."""
+        if isinstance(gap, SetBackError) or self._is_set_back():
+            with contextlib.suppress(TimeoutError):
+                async with asyncio.timeout(SETBACK_WAIT_S):
+                    await self._context.control.until(lambda _: self._is_set_back())
+            await self._end_lost_history()
+            return
+        if self._needs().follows:
+            _log.warning("table %d loses its recovery window and unfinished backups: %s", self._table, gap)
+        await self._stop_following()
 
     async def _use_current_keys(self) -> None:
         """Encrypt new runs with the table's current keys. A snapshot in progress that has plain runs begins again."""

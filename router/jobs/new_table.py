@@ -18,6 +18,7 @@ from trizone.cluster.blocks import store_checks
 from trizone.cluster.blocks.loader import BlockLoader
 from trizone.cluster.blocks.rows import BlockRow
 from trizone.cluster.catalog.conflict import Conflict
+from trizone.cluster.catalog.jobs import JOBS
 from trizone.cluster.catalog.topology import Partition
 from trizone.cluster.features import Feature
 from trizone.cluster.requests.call import Call
@@ -26,7 +27,7 @@ from trizone.cluster.runtime.pace import JobSteps
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import ApiError, unavailable
 from trizone.dynamo.table import Table, encode_table
-from trizone.router.jobs.run import JobFailedError, JobRun
+from trizone.router.jobs.run import ClaimLostError, JobFailedError, JobRun
 
 INDEX_WAIT_MS: Final = 200
 INDEX_NOTE_AFTER_S: Final = 5.0
@@ -143,6 +144,9 @@ async def open_table(run: JobRun, **settings: object) -> None:
     """Make the job's table ACTIVE, if it exists. Its schema version rises, so nodes refuse the job's late writes."""
     catalog = run.context.catalog
     while (record := catalog.topology.tables.get(run.job.table)) is not None and record.table.loading:
+        # A setback takes the job from its router. It changes the table too, so one that comes later is a conflict.
+        if (stored := JOBS.get(catalog.topology.records, run.id)) and stored.is_set_back != run.job.is_set_back:
+            raise ClaimLostError
         table = replace(record.table, loading="", **settings)
         if table.status != "ACTIVE":
             raise unavailable("The table's partitions have no leaders yet")

@@ -32,6 +32,7 @@ OUTAGE_MAX_S: Final = 900.0
 """How long a job retries without progress while a partition or the object store is unavailable."""
 PAUSE_MAX_S: Final = 10.0
 RELEASE_S: Final = 1.0
+SET_BACK: Final = "The table may have lost items in a forced recovery. Start the operation again"
 
 _log = logging.getLogger(__name__)
 
@@ -125,6 +126,8 @@ class JobRunner:
 async def _run_to_end(run: JobRun, worker: Worker) -> None:
     """Run the worker, clean up after a failure, and save the job's final state. Raises ClaimLostError."""
     try:
+        if run.job.is_set_back:
+            raise JobFailedError("InternalServerError", SET_BACK)
         if run.job.attempts > ATTEMPTS_MAX:
             raise JobFailedError("InternalServerError", f"{ATTEMPTS_MAX} routers stopped while they ran the job")
         await _with_heartbeats(run, worker.work, cancellable=True)

@@ -136,6 +136,8 @@ class TableManifest(msgspec.Struct, frozen=True, omit_defaults=True):
     """Its object's name. Empty in memory."""
     timeline: Timeline | None = None
     """None if nobody has watched the calendar for jumps, as up to release 0.4.0."""
+    setback: int = 0
+    """The id of the table's last setback by a forced recovery. The cursors are from after it."""
 
     @property
     def times(self) -> Timeline:
@@ -248,9 +250,10 @@ def with_first_keys(manifest: TableManifest, keys: TableKeys, plain_below: str) 
     return replace(manifest, keys=keys, sealed_since=since, damaged_at=since, plain_below=plain_below)
 
 
-def closed(manifest: TableManifest) -> TableManifest:
-    """The manifest once it no longer follows the table."""
-    return replace(manifest, snapshots=_ended(manifest.snapshots, manifest.through), cursors={}, recovery_since=0)
+def closed(manifest: TableManifest, until: int = 0) -> TableManifest:
+    """The manifest once it no longer follows the table. Its last time is `until`, or else `through`."""
+    snapshots = _ended(manifest.snapshots, until or manifest.through)
+    return replace(manifest, snapshots=snapshots, cursors={}, recovery_since=0)
 
 
 def _ended(snapshots: Sequence[TableSnapshot], time: int) -> tuple[TableSnapshot, ...]:

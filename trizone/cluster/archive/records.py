@@ -5,8 +5,8 @@
 - Each leader of auto-admin takes a *claim* on the history, and renews it. An object's name has its writer's claim and
   *step*, the number of renewals until then.
 - *Archive times* are milliseconds that follow the *calendar*, the wall clock, but never fall when that is set back.
-- A *system backup* is made automatically when a table is deleted. A table is *locked* while its encryption key is
-  refused.
+- A *system backup* is made automatically when a table is deleted, or set back by a forced recovery. A table is *locked*
+  while its encryption key is refused.
 """
 
 from __future__ import annotations
@@ -113,7 +113,7 @@ class Backup(msgspec.Struct, frozen=True, omit_defaults=True):
     size: int = 0
     available: bool = False
     expires: float = 0.0
-    """For a system backup, the time of its table's deletion plus `SYSTEM_BACKUP_S`. 0 for any other."""
+    """For a system backup, the time of its table's deletion or setback plus `SYSTEM_BACKUP_S`. 0 for any other."""
     deleted_by: int = 0
     """The operation id of the one DeleteBackup that succeeds."""
     exact: bool = False

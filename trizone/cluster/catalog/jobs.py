@@ -63,6 +63,8 @@ class Job(msgspec.Struct, frozen=True, omit_defaults=True):
     """A user asked to cancel it, and its worker has not stopped yet."""
     damaged_object: str = ""
     """The key of the archive's object that made it fail, which auto-admin then checks."""
+    is_set_back: bool = False
+    """A forced recovery may have undone what it wrote or read, so the next worker ends it as failed."""
 
     @property
     def running(self) -> bool:

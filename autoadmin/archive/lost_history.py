@@ -1,0 +1,77 @@
+"""Ends the archived history of a table that a forced recovery has set back, and keeps its last state as a backup.
+
+The table uses its log positions again, so no cursor of the manifest holds any more. The archive begins anew, with a
+snapshot. The backup is a *system backup*, like that of a deleted table, and backups.py completes it.
+"""
+
+from __future__ import annotations
+
+import logging
+
+from msgspec.structs import replace
+
+from trizone.autoadmin.archive.context import ArchiverContext
+from trizone.autoadmin.archive.writer import TableWriter
+from trizone.autoadmin.catalog.changes import Catalog, CatalogChange
+from trizone.autoadmin.catalog.record_changes import with_records
+from trizone.cluster.archive import names
+from trizone.cluster.archive.encoding import ArchiveDamagedError, encode_document
+from trizone.cluster.archive.folder import TableFolder
+from trizone.cluster.archive.later_states import kept_backup_name, last_archived
+from trizone.cluster.archive.manifest import TableManifest, closed
+from trizone.cluster.archive.records import BACKUPS, SYSTEM_BACKUP_S, Backup, BackupManifest, backup_id, recorded_table
+from trizone.cluster.catalog.setbacks import setback_of
+from trizone.cluster.runtime.clock import knows_time
+
+_log = logging.getLogger(__name__)
+
+
+async def end_lost_history(writer: TableWriter, context: ArchiverContext) -> None:
+    """Record the backup, and then close the manifest. After an error of `FolderClaim`, this can be repeated."""
+    saved, table_id, now = writer.saved, writer.folder.table, context.clock.wall()
+    setback = setback_of(context.control.topology, table_id)
+    folder, last = await last_archived(writer.folder, saved, writer.claim.fork, setback.time or now)
+    is_own = folder is writer.folder
+    kept = await _last_state(writer, context, folder, last)
+
+    def with_backups(catalog: Catalog) -> CatalogChange | None:
+        stored = BACKUPS.all(catalog.topology.records)
+        changed = {key: backup for key, backup in kept.items() if key not in stored}
+        for key, backup in stored.items():
+            is_running = backup.table.id == table_id and not (backup.available or backup.expires)
+            if is_running and not (backup.source and saved.covers(backup.source.period)):
+                changed[key] = replace(backup, source=None, created=now)  # it starts again, at a new moment
+        return with_records(catalog, BACKUPS, changed)
+
+    await context.control.change(with_backups)
+    # An inherited manifest must not cover the moment of its parent's state, whose changes it lacks.
+    ended = closed(saved, saved.clock if is_own else min(saved.through, last.clock - 1))
+    await writer.save(replace(ended, setback=setback.id, clock=max(saved.clock, last.clock)))
+    await writer.settle()
+
+
+async def _last_state(
+    writer: TableWriter, context: ArchiverContext, folder: TableFolder, last: TableManifest
+) -> dict[str, Backup]:
+    """Return the unfinished backup of all that `last` has, by its id; nothing if that cannot be restored.
+
+    If `folder` is a parent's, this writes the backup's manifest, from which its objects are then copied.
+    """
+    table, now = context.control.topology.live_table(folder.table), context.clock.wall()
+    if table is None or not (last.is_current and writer.claim.has_histories):
+        return {}
+    source = writer.folder.moment(last, last.clock)
+    key = backup_id(table.name, source.calendar_time / 1000, bytes(4))
+    backup = Backup(kept_backup_name(table.name), recorded_table(table), now, source)
+    backup = replace(backup, expires=now + SYSTEM_BACKUP_S, undated=not knows_time(context.clock))
+    if folder is not writer.folder:
+        try:
+            contents = await folder.contents_from(last, last.snapshots[-1], last.clock)
+        except ArchiveDamagedError as error:
+            _log.error("the last archived state of %s stays only in clusters/%s: %s", table.name, folder.root, error)
+            return {}
+        name = names.backup_name(key, last.clock)
+        listed = replace(backup, source=replace(source, backup=name))
+        await writer.claim.put(writer.folder.backups + name, encode_document(BackupManifest(key, listed, contents)))
+    _log.warning("table %s was set back; its last archived state becomes the backup %s", table.name, key)
+    return {key: backup}
