@@ -85,7 +85,7 @@ class IndexWaitingExecutor(Executor):
             name=settings.name,
         )
         self.index_waits = IndexReadGate(self, clock, settings)
-        self._journals = JournalCalls(transport, clock, settings, partial(Executor.submit, self))
+        self._journals = JournalCalls(transport, clock, settings, partial(Executor.submit, self), lambda: self.topology)
 
     def submit(self, call: Call, done: Done) -> None:
         """Start a call as `Executor.submit` does, with three additions.

@@ -16,6 +16,8 @@ from functools import partial
 from itertools import count
 from typing import Final, TypeAlias
 
+from trizone.cluster.catalog.setbacks import setback_of
+from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.failures import error_of, failed_action
 from trizone.cluster.net.owner_stream import OwnerStream
 from trizone.cluster.net.transport import Transport
@@ -58,7 +60,9 @@ class JournalCalls:
         clock: Clock,
         settings: RouterSettings,
         submit: Callable[[Call, Done], None],
+        topology: Callable[[], Topology],
     ) -> None:
+        self._topology = topology
         self._clock = clock
         self._settings = settings
         self._submit = submit
@@ -66,9 +70,9 @@ class JournalCalls:
         self._pending: dict[int, _Pending] = {}
         self._ids = count(1)
         self._tasks = Tasks()
-        # By HTTP request and operation id (0: the barrier). A request that is planned again, because another of its
-        # tables changed, must not write twice, and one that reads several partitions needs one barrier.
-        self._results: dict[tuple[str, int, int], bytes] = {}
+        # By HTTP request and operation id or, for a barrier, setback. A request that is planned again, because one of
+        # its tables changed, must not write twice, and one that reads several partitions needs one barrier.
+        self._results: dict[tuple[str, int, int, int], bytes] = {}
         self._older_results = self._results.copy()
 
     def takes(self, call: Call, done: Done) -> bool:
@@ -117,7 +121,9 @@ class JournalCalls:
     ) -> None:
         """Send a write, or a barrier if `write` is None, unless its result is remembered. `answer` gets the result."""
         assert call.table.journal is not None
-        key = (call.request_id, call.table.id, operation_id)
+        # A barrier from before a forced recovery says nothing about the table after it.
+        setback = setback_of(self._topology(), call.table.id).id if write is None else 0
+        key = (call.request_id, call.table.id, operation_id, setback)
         known = self._results.get(key, self._older_results.get(key))
         if known is not None:
             answer(storage_pb2.ActionResult.FromString(known))
@@ -127,7 +133,12 @@ class JournalCalls:
             answer(failed_action(overloaded(may_have_written=False)))
         else:
             request = regions_pb2.StrongRequest(
-                id=next(self._ids), journal=call.table.journal.id, write=write, unmetered=unmetered, brief=call.brief
+                id=next(self._ids),
+                journal=call.table.journal.id,
+                write=write,
+                unmetered=unmetered,
+                brief=call.brief,
+                setback=setback,
             )
             deadline = self._clock.boottime() + min(self._settings.retry_seconds, REQUEST_TIMEOUT_MAX_S)
             pending = self._pending[request.id] = _Pending(request, partial(self._remember, key, answer), deadline)
@@ -136,7 +147,7 @@ class JournalCalls:
                 self._tasks.restarting("journal_stream", self._stream.run)
                 self._tasks.repeating("journal_deadlines", self._expire, lambda: SWEEP_SECONDS)
 
-    def _remember(self, key: tuple[str, int, int], answer: _Answer, result: storage_pb2.ActionResult) -> None:
+    def _remember(self, key: tuple[str, int, int, int], answer: _Answer, result: storage_pb2.ActionResult) -> None:
         """Keep the result if it belongs to an HTTP request, and pass it to `answer`."""
         request_id = key[0]
         if request_id:

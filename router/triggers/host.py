@@ -13,6 +13,7 @@ from math import ceil
 from typing import Any, Final, Protocol
 
 from trizone.cluster.catalog.mappings import MAPPINGS
+from trizone.cluster.catalog.recoveries import last_recovery
 from trizone.cluster.consumer.ports import WAIT_S, InjectedFaults, Listing, ShardRecords
 from trizone.cluster.consumer.progress_table import ProgressTable
 from trizone.cluster.wire import storage_pb2
@@ -124,8 +125,15 @@ class MappingHost:
         return page.next is None or page.trimmed or not page.at_head
 
     async def load(self) -> MappingProgress | None:
-        """Return the stored progress, or None if the mapping is being deleted."""
-        return await self.rows.load()
+        """Return the stored progress, or None if the mapping is being deleted.
+
+        A forced recovery can lose the row of a mapping that exists. That then starts again at the oldest records.
+        """
+        catalog, progress = self.context.catalog, await self.rows.load()
+        if progress is None and last_recovery(catalog.topology) and await catalog.confirm() and self.current():
+            await self.rows.create({})
+            return await self.rows.load()
+        return progress
 
     async def save(self, progress: MappingProgress, holder: str) -> bool:
         """Store the progress by compare-and-set, and return whether it was stored; see `ProgressTable.save`."""

@@ -54,7 +54,7 @@ LAYERS = {
     "access regions triggers stacks apis admin faults",
     "trizone.storagenode": "core log storage state connections vectors capacity space replicas impairment snapshots "
     "splits upkeep feeds serving control",
-    "trizone.autoadmin": "catalog consensus plans admission archive calls splits",
+    "trizone.autoadmin": "catalog consensus plans admission archive calls splits recovery",
     "trizone.toolkit": "terminal local client",
     "trizone.data_tools": "loading design backfill",
     "trizone.operator_tools": "container backup launcher support_bundle",
@@ -130,7 +130,7 @@ PURE = {
     "storagenode/vectors": "",
     "trizone/testing/check": "session call_sites checked_program monitor observed_cluster origins pytest_check "
     "results watchdog backoff baseline node_hook sarif second_call sources",
-    "trizone/cluster/archive": "folder keys",
+    "trizone/cluster/archive": "folder keys later_states",
     "trizone/cluster/catalog": "",
     "trizone/cluster/requests": "detours executor fan_out lane pushed_catalog",
     "trizone/console/lab": "charts cost counter_view export keys live own_keys page",

@@ -43,8 +43,9 @@ LOSS_WARNING = (
     "writes that it has forgotten may be lost on all nodes. Say --unsafe to do it."
 )
 JOURNAL_WARNING = (
-    "This region votes for tables with strong consistency: {}. It may forget writes that it has confirmed, so it must "
-    "not vote again. First stop its replicators, and dissolve these tables from another region."
+    "This region votes for tables with strong consistency: {}. It may forget writes that it has confirmed, so it "
+    "catches up from both other regions before it serves them again. If this cluster's upgrade from 0.5.0 or earlier "
+    "is not finished, first stop its replicators, and dissolve these tables from another region."
 )
 
 

@@ -4,7 +4,8 @@ A *mapping* sends a table's stream to a function. Its progress has the position 
 owns the mapping. A failure record describes records that could not be delivered.
 
 A mapping's rows share a partition key. Its progress row is written before the mapping exists and deleted after it, and
-no consumer creates one. So a consumer with an old catalog cannot start a deleted mapping again from the beginning.
+is created again only after a forced recovery, once auto-admin has confirmed the mapping. So a consumer with an old
+catalog cannot start a deleted mapping again from the beginning.
 """
 
 from __future__ import annotations

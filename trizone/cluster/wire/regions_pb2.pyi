@@ -562,20 +562,22 @@ class StrongRequests(_message.Message):
     def __init__(self, requests: _Optional[_Iterable[_Union[StrongRequest, _Mapping]]] = ...) -> None: ...
 
 class StrongRequest(_message.Message):
-    __slots__ = ("id", "journal", "deadline_ms", "write", "unmetered", "brief")
+    __slots__ = ("id", "journal", "deadline_ms", "write", "unmetered", "brief", "setback")
     ID_FIELD_NUMBER: _ClassVar[int]
     JOURNAL_FIELD_NUMBER: _ClassVar[int]
     DEADLINE_MS_FIELD_NUMBER: _ClassVar[int]
     WRITE_FIELD_NUMBER: _ClassVar[int]
     UNMETERED_FIELD_NUMBER: _ClassVar[int]
     BRIEF_FIELD_NUMBER: _ClassVar[int]
+    SETBACK_FIELD_NUMBER: _ClassVar[int]
     id: int
     journal: int
     deadline_ms: int
     write: _storage_pb2.Action
     unmetered: bool
     brief: bool
-    def __init__(self, id: _Optional[int] = ..., journal: _Optional[int] = ..., deadline_ms: _Optional[int] = ..., write: _Optional[_Union[_storage_pb2.Action, _Mapping]] = ..., unmetered: bool = ..., brief: bool = ...) -> None: ...
+    setback: int
+    def __init__(self, id: _Optional[int] = ..., journal: _Optional[int] = ..., deadline_ms: _Optional[int] = ..., write: _Optional[_Union[_storage_pb2.Action, _Mapping]] = ..., unmetered: bool = ..., brief: bool = ..., setback: _Optional[int] = ...) -> None: ...
 
 class StrongReplies(_message.Message):
     __slots__ = ("replies",)

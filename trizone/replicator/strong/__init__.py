@@ -9,7 +9,7 @@ Invariants:
 - Each write was computed from the journal's previous value of its item (`admission.py`).
 - Only the committed journal decides the outcome of a write, and no clock orders anything.
 - Only the latest owner of a region's copy can write it (`store.py`), so two owners at once are slow but safe.
-- A region that has lost its copy never votes again (`bootstrap.py`).
+- A region that has lost its copy never votes again (`bootstrap.py`), unless a forced recovery has lost it.
 - One that is known to have been restored decides no election until it has caught up (`roll_call.py`).
 - A journal is trimmed only to what all three regions have applied, so only a restored one needs a refill (`refill.py`).
 

@@ -7,7 +7,9 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 from functools import cached_property
+from typing import NamedTuple
 
+from trizone.cluster.catalog.setbacks import setback_of
 from trizone.cluster.features import Feature
 from trizone.cluster.internal_rows import InternalRows
 from trizone.cluster.requests.executor import Executor
@@ -17,6 +19,13 @@ from trizone.cluster.settings import ReplicatorSettings
 from trizone.dynamo.journals import JOURNALS
 from trizone.dynamo.table import Table
 from trizone.replicator.catalog import RegionCatalog
+
+
+class JournalSetbacks(NamedTuple):
+    """The ids of the last setbacks, by a forced recovery, of a strong table and of its journal's copy."""
+
+    table: int = 0
+    copy: int = 0
 
 
 @dataclass(frozen=True)
@@ -39,6 +48,12 @@ class JournalContext:
     def allows_offsets(self) -> bool:
         """Whether every replicator that may ever own this region's journals knows `JournalHead.offset`."""
         return self.catalog.topology.required_level >= Feature.JOURNAL_REFILLS
+
+    def setbacks(self, table: int) -> JournalSetbacks:
+        """Return the setbacks that the catalog has for the strong table with this id, which is 0 in a witness."""
+        topology = self.catalog.topology
+        copies = topology.internal_table(JOURNALS)
+        return JournalSetbacks(setback_of(topology, table).id, setback_of(topology, copies.id).id if copies else 0)
 
     def new_id(self) -> int:
         """Return a random positive id of 63 bits."""

@@ -29,11 +29,11 @@ from trizone.replication.messages import Entry
 from trizone.replicator.catalog import change_journal
 from trizone.replicator.entry_times import entry_time_ms
 from trizone.replicator.strong.applier import JournalApplier
-from trizone.replicator.strong.context import JournalContext
+from trizone.replicator.strong.context import JournalContext, JournalSetbacks
 from trizone.replicator.strong.log import JournalLog, StartOverError
 from trizone.replicator.strong.refill import TableRefill
 from trizone.replicator.strong.roll_call import JournalRollCall
-from trizone.replicator.strong.store import JournalStore
+from trizone.replicator.strong.store import JournalStore, recreate_copy
 from trizone.replicator.strong.voter import JournalVoter
 from trizone.replicator.strong.writer import JournalWriter, StrongCall
 
@@ -93,7 +93,9 @@ class OpenJournal:
         return self.roll_call.refusal or self._refill.refusal
 
     def tick(self) -> None:
-        """Run the timers of the roll call, and those of the voter once it is admitted."""
+        """Run the timers of the roll call, and those of the voter once it is admitted. Raises StartOverError."""
+        if self.log.store.is_set_back:
+            raise StartOverError
         self.roll_call.tick()
         if self.roll_call.is_admitted:
             self.voter.tick()
@@ -170,7 +172,8 @@ class OwnedJournal:
         self.open: OpenJournal | None = None
         self._context, self._links = context, links
         self._calls: list[StrongCall] = []  # routers' calls; `tick` drops the answered ones
-        self._error, self._is_lost = "", False  # lost: the copy is missing, or is not the recorded voter's
+        self._error = ""
+        self._lost_at: JournalSetbacks | None = None
         self._leader_seen_at = self._trimmed_at = context.clock.boottime()
         # The end of the log at the time `_trimmed_at`. Once the log is trimmed past it, both are set anew. Only what
         # all regions have applied is trimmed, so an old `_trimmed_at` means that a region is not applying.
@@ -182,6 +185,11 @@ class OwnedJournal:
         """The journal's definition, as the catalog has it."""
         assert self.table.journal is not None
         return self.table.journal
+
+    @property
+    def _is_lost(self) -> bool:
+        """Whether the copy was found to be missing or another voter's, and no recovery has explained that since."""
+        return self._lost_at is not None and self._lost_at == self._context.setbacks(self.table.id)
 
     @property
     def is_held_back(self) -> bool:
@@ -276,9 +284,13 @@ class OwnedJournal:
         """Claim the copy and run one generation, until it fails or the journal is FORCED."""
         context, journal = self._context, self.journal
         store = await JournalStore.claim(context, journal.id)
-        if store is None or store.head.voter != journal.voters[journal.regions.index(context.settings.region)]:
+        voter = journal.voters[journal.regions.index(context.settings.region)]
+        if store is None and context.setbacks(self.table.id).copy:
+            await recreate_copy(context, journal.id, voter)
+            return
+        if store is None or store.head.voter != voter:
             _log.error("table %s: %s", self.table.name, LOST)
-            self._error, self._is_lost = LOST, True
+            self._error, self._lost_at = LOST, context.setbacks(self.table.id)
             return
         opened = self.open = OpenJournal(context, self.table, store, self._links)
         self._error = ""

@@ -25,7 +25,7 @@ from trizone.dynamo.values import AttributeValue, Item
 from trizone.replication.lease import NEVER
 from trizone.replication.messages import Entry
 from trizone.replication.roll_call import RUN_BITS, Heard
-from trizone.replicator.strong.context import JournalContext
+from trizone.replicator.strong.context import JournalContext, JournalSetbacks
 
 DELETES_MAX: Final = 32
 """Rows that one write deletes. The node reads each, and one may have a megabyte."""
@@ -33,6 +33,7 @@ OFFSET_STEP: Final = 1 << RUN_BITS
 """The least distance between the offsets of two generations."""
 RESTORE_SECONDS_MIN: Final = 0.2
 """No region stops its nodes, starts them from other folders and elects its leaders in less time."""
+SET_BACK: Final = "A forced recovery has set the table back in this region"
 _HEAD_PREFIX: Final = "head/"
 
 
@@ -57,6 +58,7 @@ class JournalHead(msgspec.Struct, frozen=True):
     went_back: bool = False  # the copy has lost votes or entries, and has not caught up yet
     discarded: tuple[int, int] = (0, 0)  # a range of positions before `first` whose rows are still to be deleted
     offset: int = 0  # added to the positions that the table's partitions remember
+    setbacks: JournalSetbacks = JournalSetbacks()  # those that `went_back` and `applied` take into account
 
     @property
     def has_gap(self) -> bool:
@@ -93,14 +95,19 @@ def skipped_to(head: JournalHead, position: int, epoch: int) -> JournalHead:
     )
 
 
-def _claimed(head: JournalHead, context: JournalContext) -> JournalHead:
+def _claimed(head: JournalHead, context: JournalContext, setbacks: JournalSetbacks) -> JournalHead:
     """Return the head of the next generation.
 
     A recovering copy gets a new offset. A write that was under way during the restore may have reached a partition,
     which would then ignore the earlier entries that it lacks.
+
+    A table that was set back may lack any entry, so it is refilled up to the copy's first, and takes the rest again.
     """
+    is_table_set_back = setbacks.table != head.setbacks.table
+    went_back = head.went_back or setbacks.copy != head.setbacks.copy
+    head = replace(head, went_back=went_back, applied=0 if is_table_set_back else head.applied, setbacks=setbacks)
     start = (head.generation // OFFSET_STEP + 1) * OFFSET_STEP
-    offset = start if head.is_recovering and context.allows_offsets else head.offset
+    offset = start if (head.is_recovering or is_table_set_back) and context.allows_offsets else head.offset
     # Releases up to 0.5.0 claim by adding 1, for which half of the step is left.
     return replace(head, generation=start + context.random.below(OFFSET_STEP // 2), offset=offset)
 
@@ -108,22 +115,29 @@ def _claimed(head: JournalHead, context: JournalContext) -> JournalHead:
 class JournalStore:
     """One owner's handle on a copy. `head` is the head as this owner last wrote it."""
 
-    def __init__(self, context: JournalContext, head: JournalHead) -> None:
+    def __init__(self, context: JournalContext, head: JournalHead, table: int) -> None:
         self.head = head
+        self._context, self._table = context, table
         self._rows, self._clock = context.rows, context.clock
         self._confirmed_at = NEVER  # when the last request began that found the head to be this owner's
 
     @classmethod
     async def claim(cls, context: JournalContext, journal: int) -> JournalStore | None:
         """Take the copy over, fencing off earlier owners. Return None if this region has no copy."""
+        table = _table_id(context, journal)
         while (row := await context.rows.get(_head_name(journal))) is not None:
-            claimed = _claimed(head := _head_of(row), context)
+            claimed = _claimed(head := _head_of(row), context, context.setbacks(table))
             rows: dict[str, Item | None] = {_head_name(journal): _row_of(claimed)}
             if await context.rows.write_all(rows, _head_unchanged(head), adds_no_items=True):
-                store = cls(context, claimed)
+                store = cls(context, claimed, table)
                 await store._delete_discarded()
                 return store
         return None
+
+    @property
+    def is_set_back(self) -> bool:
+        """Whether a forced recovery has set the table or the copy back since the claim."""
+        return self._context.setbacks(self._table) != self.head.setbacks
 
     async def flush(self, head: JournalHead, entries: Sequence[Entry], *, adds_no_items: bool) -> None:
         """Write the head and the entries, and delete those that now lie before `head.first`.
@@ -145,6 +159,8 @@ class JournalStore:
 
     async def confirm(self) -> None:
         """Fail if the region's nodes were restored under this owner, so that what it has just read may be too old."""
+        if self.is_set_back:
+            raise unavailable(SET_BACK)
         known, now = self.head, self._clock.boottime()
         if now - self._confirmed_at < RESTORE_SECONDS_MIN:
             return
@@ -198,11 +214,18 @@ class JournalStore:
 async def create_copy(context: JournalContext, journal: int) -> int:
     """Create an empty copy, unless there is one, and return its voter id. The catalog must know the journal."""
     await context.rows.create_table(Feature.STRONG_REGIONS)
-    head = JournalHead(journal, context.new_id(), context.catalog.topology.at)
+    setbacks = context.setbacks(_table_id(context, journal))
+    head = JournalHead(journal, context.new_id(), context.catalog.topology.at, setbacks=setbacks)
     await context.rows.put(_head_name(journal), _row_of(head), "attribute_not_exists(head)")
     if (row := await context.rows.get(_head_name(journal))) is None:
         raise unavailable("The journal was deleted")
     return _head_of(row).voter
+
+
+async def recreate_copy(context: JournalContext, journal: int, voter: int) -> None:
+    """Create the voter's copy, which a forced recovery has lost whole. It has then gone back to its start."""
+    head = JournalHead(journal, voter, context.catalog.topology.at, went_back=True)
+    await context.rows.put(_head_name(journal), _row_of(head), "attribute_not_exists(head)")
 
 
 async def delete_orphans(context: JournalContext) -> None:
@@ -216,6 +239,11 @@ async def delete_orphans(context: JournalContext) -> None:
         is_orphan = head.journal not in journals and head.made_at <= catalog_version
         if is_orphan and (store := await JournalStore.claim(context, head.journal)) is not None:
             await store.delete()
+
+
+def _table_id(context: JournalContext, journal: int) -> int:
+    table = context.catalog.journals().get(journal)
+    return table.id if table else 0
 
 
 def _head_name(journal: int) -> str:

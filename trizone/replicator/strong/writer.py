@@ -32,6 +32,7 @@ from trizone.dynamo.errors import (
 from trizone.dynamo.table import Table
 from trizone.replicator.strong.context import JournalContext
 from trizone.replicator.strong.log import JournalLog
+from trizone.replicator.strong.store import SET_BACK
 from trizone.replicator.strong.voter import RESEND_TIMEOUT_S, SMALL_BATCH_BYTES
 
 ROUND_WRITES_MAX: Final = 200
@@ -122,6 +123,8 @@ class JournalWriter:
             queue.append(call)
             if len(queue) == 1:
                 self._queue_for_evaluation(call)
+        elif call.request.setback != self._log.store.head.setbacks.table:
+            call.give_up(SET_BACK)  # the router would read another state of the table than the barrier vouches for
         else:
             if not self._barriers:  # these share one new submission; one already sent could miss a recent write
                 asyncio.get_running_loop().call_soon(self._submit_barrier)
