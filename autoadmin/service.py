@@ -26,6 +26,7 @@ from trizone.autoadmin.calls.records import RecordCalls
 from trizone.autoadmin.calls.rows import RowRelay
 from trizone.autoadmin.calls.tables import Tables
 from trizone.autoadmin.calls.users import Users
+from trizone.autoadmin.catalog.changes import Catalog, CatalogChange
 from trizone.autoadmin.catalog.lazy_partitions import is_clearable, with_followers, without_any_table
 from trizone.autoadmin.catalog.zones import ZoneCorrections
 from trizone.autoadmin.catalog_watches import CatalogWatches
@@ -48,6 +49,7 @@ from trizone.autoadmin.plans.namesakes import with_namesakes
 from trizone.autoadmin.plans.planner import outgrown
 from trizone.autoadmin.plans.situation import SMALL_SHARE, Rules
 from trizone.autoadmin.plans.summary import Summary, summary
+from trizone.autoadmin.recovery import steps as recovery_steps
 from trizone.autoadmin.splits.service import SplitControl
 from trizone.autoadmin.table_keys import TableKeyControl
 from trizone.cluster.catalog.splits import SPLIT_METHOD
@@ -140,6 +142,7 @@ class AutoAdmin:
         self._periodic += [self._tables.drop_remains, lambda _: self._record_events(clock.wall())]
         with_zones = ZoneCorrections()
         self._periodic.append(lambda catalog: with_zones(catalog) or with_namesakes(catalog, self._control.view))
+        self._periodic.append(lambda catalog: self._recover(catalog, clock))
         if lazy_partitions:
             self._tables.creates_lazy_partitions = True
             self._periodic.append(lambda catalog: with_followers(catalog, outgrown(self.topology, self._control.view)))
@@ -259,6 +262,11 @@ class AutoAdmin:
             await self.key_ring.close()
         if self._server is not None:
             await self._server.stop()
+
+    def _recover(self, catalog: Catalog, clock: Clock) -> CatalogChange | None:
+        if not recovery_steps.is_due(catalog.topology, self._control.view):
+            return None
+        return recovery_steps.with_recovery_step(catalog, self._control.situation(), clock.wall())
 
     def _record_events(self, wall: float) -> None:
         names = {id_: node.name for id_, node in self.topology.nodes.items()}

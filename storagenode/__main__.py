@@ -129,6 +129,8 @@ async def serve(settings: StorageNodeSettings, stop: asyncio.Event) -> None:
         node_faults.end_slowness()
         node.stop()
         await running
+    except* identity.GivenUpError as failures:  # its directory is empty now, which is not the cause
+        broken.append(failures)
     except* (IdentityError, LogError, StoreError) as failures:
         broken.append(_root_cause(failures, disk, data) if watches_identity else failures)
         await _report(transport, settings, broken[0])

@@ -52,7 +52,7 @@ from trizone.storagenode.control.catalog_updates import CatalogUpdates
 from trizone.storagenode.control.catalog_writer import CatalogWriter
 from trizone.storagenode.control.identity_guard import IdentityGuard
 from trizone.storagenode.control.reports import Reports, ordered_drops
-from trizone.storagenode.core.identity import DowngradeGuard, IdentityError, start_identity
+from trizone.storagenode.core.identity import DowngradeGuard, GivenUpError, IdentityError, give_up, start_identity
 from trizone.storagenode.core.local_catalog import LocalCatalog
 from trizone.storagenode.core.log_errors import LogContradicted, LogError
 from trizone.storagenode.core.store_errors import is_out_of_space
@@ -188,10 +188,20 @@ class StorageNode:
                 raise IdentityError(problem)
             if self.identity.incarnation > 1 and not settings.ephemeral:
                 await guard.claim()
+        except GivenUpError:
+            raise await self._give_up() from None
         except IdentityError:
             self._spare_stores()
             raise
         return guard
+
+    async def _give_up(self) -> GivenUpError:
+        """Stop all work, and set the data aside. Return the error with which the node ends."""
+        self._spare_stores()
+        await self.tasks.stop()
+        if self._server is not None:
+            await self._server.stop()
+        return give_up(self._seams.disk, self.settings.data)
 
     def _spare_stores(self) -> None:
         """Note that the stores are not why this run ends, so that repeated starts do not discard them."""
@@ -239,6 +249,8 @@ class StorageNode:
             self.tasks.essential(self._stop_when_asked())
             await self.tasks.wait()
             await self._close()
+        except GivenUpError:
+            raise await self._give_up() from None
         except (LogError, IdentityError) as error:
             if isinstance(error, LogContradicted):
                 # A leader lacks entries that are committed here. Block later starts: after a power cut, this node would

@@ -14,7 +14,7 @@ version, or None if there is nothing to change. Each changed record carries that
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterator, Sequence
 from dataclasses import dataclass, replace
 
 import msgspec
@@ -77,7 +77,7 @@ class CatalogChange:
 
 @dataclass(frozen=True)
 class Placement:
-    """Where one new partition goes: its range, its three nodes, and which of these should lead."""
+    """Where one new partition goes: its range, its nodes, and which of these should lead."""
 
     low: bytes
     high: bytes
@@ -201,7 +201,9 @@ class NewTables:
         counters = self._counters
         for number, placement in enumerate(placements):
             first = counters.replica + 3 * number  # a lazy partition also reserves ids for its later followers
-            assert len(placement.nodes) == 3
+            assert len(placement.nodes) <= 3
+            # A sole founder that is also the first leader would mark the partition as lazy.
+            names_leader = len(placement.nodes) > 1 and self._catalog.topology.enabled(Feature.FIRST_LEADERS)
             replicas = tuple(
                 ReplicaPlace(first + n, node.id, node.zone)
                 for n, node in enumerate(placement.nodes)
@@ -217,7 +219,7 @@ class NewTables:
                     replicas,
                     preferred_leader=leader,
                     version=self.version,
-                    first_leader=leader if self._catalog.topology.enabled(Feature.FIRST_LEADERS) else 0,
+                    first_leader=leader if names_leader else 0,
                 )
             )
         self._counters = Counters(
@@ -476,6 +478,15 @@ def _existing(topology: Topology, name: str) -> Table:
     if table is None:
         raise table_not_found(name)
     return table
+
+
+def in_one_change(catalog: Catalog, *steps: Callable[[Catalog], CatalogChange | None]) -> CatalogChange | None:
+    """Return one change for several steps, each of which sees the catalog that those before it leave."""
+    after = catalog
+    for step in steps:
+        if (change := step(after)) is not None:
+            after = after.after(change)
+    return None if after is catalog else CatalogChange(after.topology.difference(*catalog.topology.at), after.counters)
 
 
 def next_change(

@@ -78,7 +78,7 @@ def _stepped(topology: Topology, partition: Partition, step: Step) -> Partition:
             change = partition.change if partition.leaving else MembershipChange.NONE
             return replace(partition, membership_version=membership_version, dropping=orders, change=change)
         case AdoptMembers(_, voters, membership_version):
-            return _adopted(topology, partition, voters, membership_version)
+            return with_only_voters(topology, partition, voters, membership_version)
         case PreferLeader(_, replica):
             return replace(partition, preferred_leader=replica)
     raise AssertionError(step)
@@ -102,10 +102,10 @@ def _released(partition: Partition, replicas: Collection[int], membership_versio
     )
 
 
-def _adopted(
+def with_only_voters(
     topology: Topology, partition: Partition, voters: Iterable[tuple[int, int, bool]], membership_version: int
 ) -> Partition:
-    """Return the record with exactly the reported `voters`, each (replica, node, log only). Others get drop orders."""
+    """Return the record with exactly these `voters`, each (replica, node, log only). Others get drop orders."""
     known = {place.replica: place for place in partition.replicas}
     places = []
     for replica, node, log_only in voters:
@@ -144,7 +144,7 @@ def with_draining(catalog: Catalog, node: int, *, draining: bool) -> CatalogChan
 def without_nodes(catalog: Catalog, nodes: Collection[int]) -> CatalogChange | None:
     """These nodes removed from the cluster, and with them every order to drop a replica there.
 
-    Replicas of partitions in use are not touched: a node that holds one is not to be removed.
+    Replicas of partitions in use are not touched: only a recovery removes a node that holds one.
     """
     topology, version = catalog.topology, catalog.topology.version + 1
     gone = [topology.nodes[node] for node in nodes if node in topology.nodes]

@@ -328,7 +328,7 @@ def _in_the_way(situation: Situation, partition: Partition) -> ReplicaPlace | No
 
 
 def _more(situation: Situation, idle: list[Partition], budget: Budget) -> Iterator[AddReplica]:
-    """One replica more for each partition that has too few, as after `trizone node recover --unsafe`."""
+    """One replica more for each partition that has too few, as after a forced recovery."""
     for partition in (each for each in idle if budget.rebuilds > 0 and len(each.wanted_voters) < VOTERS):
         for node in choose(situation, partition, (), budget.planned)[:1]:
             step = AddReplica(partition.id, node, (), MembershipChange.NONE)

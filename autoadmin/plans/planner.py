@@ -31,6 +31,7 @@ from trizone.autoadmin.plans.room import TooFewZonesError
 from trizone.autoadmin.plans.situation import VOTERS, Leaders, Rules, Situation, holders, preferred_leaders
 from trizone.autoadmin.plans.view import View
 from trizone.cluster.catalog.record_map import totals, where
+from trizone.cluster.catalog.recoveries import is_being_recovered
 from trizone.cluster.catalog.splits import partitions_needed
 from trizone.cluster.catalog.throttling import policy_of
 from trizone.cluster.catalog.topology import CatalogTable, NodePlace, Partition, PartitionState, Topology
@@ -69,12 +70,19 @@ def plan_repairs(topology: Topology, view: View, now: float, rules: Rules) -> It
     ):
         yield None
         for step in steps:
-            step_by_partition.setdefault(step.partition, step)
+            if not _is_left_to_recovery(situation, step.partition):
+                step_by_partition.setdefault(step.partition, step)
     yield None
     if step_by_partition:
         yield ChangePartitions(topology.at, tuple(step_by_partition.values())[:STEPS_MAX])
     if replaced := _replaced_nodes(situation):
         yield RemoveNodes(topology.at, replaced)
+
+
+def _is_left_to_recovery(situation: Situation, partition: int) -> bool:
+    leader = situation.leaders.get(partition)
+    voters, version = (leader.voters, leader.version) if leader else ((), 0)
+    return is_being_recovered(situation.topology, partition, voters, version)
 
 
 def _replaced_nodes(situation: Situation) -> tuple[int, ...]:
@@ -153,6 +161,8 @@ def _dropped_replicas(topology: Topology, view: View) -> frozenset[int]:
             ordered_at = (topology.epoch, partition.version)
             if all(nodes[replica].catalog_at >= ordered_at for replica in nodes.keys() - done):
                 gone |= done
+            if topology.former_nodes:
+                gone.update(place.replica for place in partition.replicas if place.node in topology.former_nodes)
     return carried_out(topology, view) | gone
 
 
@@ -213,6 +223,14 @@ def place_tables(
         tuple(_place(zones, spare, load, *hashes, leaders, impaired) for hashes in split_hashes(count))
         for count in counts
     ]
+
+
+def place_in_any_zones(
+    topology: Topology, live: Collection[int], counts: Sequence[int], leaders: Leaders
+) -> list[tuple[Placement, ...]]:
+    """As `place_tables`, with fewer voters if fewer zones are left. The planner adds the others when it can."""
+    zones, load = _by_zone(topology, live), _Load(topology)
+    return [tuple(_place(zones, {}, load, *hashes, leaders, ()) for hashes in split_hashes(count)) for count in counts]
 
 
 def _by_zone(topology: Topology, nodes: Collection[int]) -> _Zones:

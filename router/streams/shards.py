@@ -166,4 +166,6 @@ def _parent_id(shard: storage_pb2.StreamShard, stream: TableStream, partition: P
     """
     if shard.shard == FIRST:
         return ""
-    return shard_id(stream, partition.parent if shard.first == first else partition.id, shard.parent)
+    return shard_id(
+        stream, partition.parent if shard.first == first and partition.parent else partition.id, shard.parent
+    )

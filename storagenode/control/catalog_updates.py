@@ -11,11 +11,14 @@ import logging
 from dataclasses import replace
 
 from trizone.cluster.catalog import convert
+from trizone.cluster.catalog.recoveries import is_lost
 from trizone.cluster.catalog.topology import CatalogUpdate, NodePlace, Partition, Topology, UpdateRefused
 from trizone.cluster.wire import common_pb2
 from trizone.storagenode.capacity.meters import Meters
 from trizone.storagenode.control.admin_session import AdminSession
 from trizone.storagenode.control.catalog_writer import CatalogWriter
+from trizone.storagenode.control.forcing import Forcing
+from trizone.storagenode.core.identity import GivenUpError
 from trizone.storagenode.core.local_catalog import LocalCatalog
 from trizone.storagenode.feeds.reader_loop import ReaderLoop
 from trizone.storagenode.replicas.hosted import HostedReplica
@@ -46,6 +49,7 @@ class CatalogUpdates:
         session: AdminSession,
     ) -> None:
         self._identity = parts.identity
+        self._tasks = parts.tasks
         self._catalog = catalog
         self._peers = parts.peers
         self._replicas = parts.replicas
@@ -53,6 +57,7 @@ class CatalogUpdates:
         self._writer = writer
         self._meters = meters
         self._coordinator = coordinator
+        self._forcing = Forcing(parts, coordinator)
         self._readers = readers
         self._session = session
         self._is_concerned = False  # whether an update since the last save calls for a report
@@ -131,6 +136,18 @@ class CatalogUpdates:
                 hosted.want_schema(record.table)
         if change.partitions:
             self._wake_feeds(change)
+        if change.records:
+            self._forcing.consider()
+            self._refuse_lost_nodes()
+
+    def _refuse_lost_nodes(self) -> None:
+        """Stop listening to the nodes that a recovery has given up, or stop if this is one of them."""
+        topology = self._catalog.topology
+        for node in topology.former_nodes:
+            if is_lost(topology, node):
+                self._peers.lost.add(node)
+        if self._identity.node in self._peers.lost:
+            self._tasks.fail(GivenUpError())
 
     def _wake_feeds(self, change: CatalogUpdate) -> None:
         """Wake the change feeds of the tables that the update names. An index is fed by its base table."""

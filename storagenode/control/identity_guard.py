@@ -13,13 +13,13 @@ from trizone.cluster.features import Feature
 from trizone.cluster.identity import clones
 from trizone.cluster.identity.checked_transport import CheckedTransport
 from trizone.cluster.identity.questions import first_reply
-from trizone.cluster.identity.rules import RefusalCause
+from trizone.cluster.identity.rules import REMEDIES, RefusalCause
 from trizone.cluster.identity.vouching import Vouching
 from trizone.cluster.net.envelope import Introduction
 from trizone.cluster.net.transport import CallRefusedError
 from trizone.cluster.runtime.tasks import Tasks
 from trizone.replication.roll_call import RollCall
-from trizone.storagenode.core.identity import IdentityError
+from trizone.storagenode.core.identity import GivenUpError, IdentityError
 
 CLAIM_TIMEOUT_S: Final = clones.PROBE_TIMEOUT_S + 0.25
 WITNESSES_MAX: Final = 8
@@ -39,7 +39,7 @@ class IdentityGuard:
         transport.on_refused = self._refused
 
     async def claim(self) -> None:
-        """Raise IdentityError if another run of this node is still heard. Call it before the node listens.
+        """Raise IdentityError if this node is lost, or another run of it is heard. Call it before the node listens.
 
         Nobody records these questions. So a clone that one peer would have accepted leaves no trace there.
         """
@@ -55,6 +55,8 @@ class IdentityGuard:
             first_reply(partial(ask, clones.ADMIN_METHOD), own.auto_admins),
             self._ask_former_address(own),
         )
+        if any(objection.endswith(REMEDIES[RefusalCause.LOST].encode()) for objection in objections):
+            raise GivenUpError
         for objection in filter(None, objections):
             raise IdentityError(objection.decode(errors="replace"))
 
@@ -89,5 +91,7 @@ class IdentityGuard:
     def _refused(self, method: str, error: CallRefusedError) -> None:
         # A stale name may lead a node that its peers have accepted to the auto-admin of a copy, which must not stop it.
         is_binding = method.startswith("Peer/") or not self._roll_call.answered
-        if error.cause == RefusalCause.REPLACED or (error.cause == RefusalCause.CLONE and is_binding):
+        if error.cause == RefusalCause.LOST:
+            self._tasks.fail(GivenUpError())
+        elif error.cause == RefusalCause.REPLACED or (error.cause == RefusalCause.CLONE and is_binding):
             self._tasks.fail(IdentityError(str(error)))

@@ -83,7 +83,17 @@ def replica_report(hosted: HostedReplica, filled: Iterable[int], sent: Mapping[b
         split=_split_report(hosted),
         trouble=problem_of(hosted),
         trouble_detail=_detail(hosted),
+        last_epoch=replica.log.last_epoch,
+        pending_membership=b"" if replica.membership is membership else replica.membership.encode(),
+        has_own_state=not replica.lacks_state or _is_restoring(hosted),
+        prepared=len(hosted.partition.items.marks.applied),
     )
+
+
+def _is_restoring(hosted: HostedReplica) -> bool:
+    """Return whether a replica without a state may yet get one from the files on its own node."""
+    state = hosted.store_state
+    return state.is_postponed or state.cause is not None or hosted.health.state is HealthState.REPAIRING
 
 
 def _detail(hosted: HostedReplica) -> str:

@@ -15,6 +15,7 @@ from functools import partial
 import msgspec
 
 from trizone.cluster.flush_counts import FlushCounts
+from trizone.cluster.identity import set_aside
 from trizone.cluster.ids import random_id
 from trizone.cluster.runtime.disk import Disk
 from trizone.cluster.runtime.files import read_file, replace_file
@@ -35,6 +36,13 @@ _ENCRYPTED = " (encrypted: it needs a release after 0.2.0)"
 
 class IdentityError(Exception):
     """The data directory belongs to somebody else, or its identity cannot be read. The text is one plain sentence."""
+
+
+class GivenUpError(IdentityError):
+    """A recovery has given the node up as lost. `outcome` says what has become of its data."""
+
+    def __init__(self, outcome: str = "") -> None:
+        super().__init__(f"a recovery has given it up as lost, and the cluster has gone on without it. {outcome}")
 
 
 class Identity(msgspec.Struct, frozen=True, omit_defaults=True):
@@ -77,9 +85,11 @@ def start_identity(
     Calls `forget_checkpoints` first if an older release ran last. Raises IdentityError.
     """
     disk.make_directory(directory)
+    set_aside.finish_setting_aside(disk, directory)
     content = read_file(disk, f"{directory}/{FILE_NAME}")
     if content is None:
-        if others := [name for name in disk.list(directory) if name not in _BEFORE_IDENTITY]:
+        names = [name for name in disk.list(directory) if not name.startswith(set_aside.PREFIX)]
+        if others := [name for name in names if name not in _BEFORE_IDENTITY]:
             raise IdentityError(
                 f"{directory} holds {others[0]!r} but no {FILE_NAME}: it is not a storage node's data directory, "
                 "or its identity was lost; start on an empty directory to join as a new node."
@@ -92,6 +102,15 @@ def start_identity(
     identity = msgspec.structs.replace(identity, keeps_checkpoints=True)
     _write(disk, directory, identity, is_encrypted=_is_encrypted(content))
     return identity
+
+
+def give_up(disk: Disk, directory: str) -> GivenUpError:
+    """Set the data of a lost node aside, and return the error with which it stops. Blocks."""
+    try:
+        folder = set_aside.set_aside(disk, directory)
+    except OSError as error:
+        return GivenUpError(f"Its data cannot be set aside ({error.strerror}): move the content of {directory} away.")
+    return GivenUpError(f"Its data is now in {folder}, and stays there. At its next start it joins as a new node.")
 
 
 def check_identity(disk: Disk, directory: str) -> None:

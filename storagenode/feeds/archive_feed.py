@@ -17,6 +17,7 @@ from contextlib import closing
 from typing import Final
 
 from trizone.cluster.archive.periods import FOREVER
+from trizone.cluster.catalog.recoveries import AHEAD
 from trizone.cluster.runtime.pace import TimeShare
 from trizone.cluster.wire import storage_pb2
 from trizone.storagenode.connections.router_connection import Responder
@@ -30,7 +31,6 @@ from trizone.storagenode.state.changes.slices import has_change
 from trizone.storagenode.state.commands.indexes import encode_read
 from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.integrity.verification import STEP_ROWS, Verification
-from trizone.storagenode.upkeep.unsafe_recovery import AHEAD
 
 STALLED_S: Final = 30.0
 """Changes that have waited this long count as a backlog."""

@@ -16,6 +16,7 @@ from collections.abc import Callable
 from functools import partial
 from typing import Final
 
+from trizone.cluster.catalog.recoveries import is_being_recovered
 from trizone.cluster.catalog.topology import PartitionState
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.membership_steps import CatchUpStatus, TransferLeadership, is_settled, next_step
@@ -80,6 +81,8 @@ class MembershipDriver:
         replica, now = hosted.replica, self._clock.boottime()
         if self._settled.get(hosted.partition_id) == (record.version, replica.membership.version):
             return True
+        if is_being_recovered(self._topology(), record.id, replica.voters, replica.membership.version):
+            return False
         # The voters of a sealed partition hold the only durable state of its children, until those have snapshots.
         # `held` is set while the seal is being proposed, and `split` once it is applied.
         is_splitting = hosted.splitting.held is not None or (

@@ -132,6 +132,8 @@ class Peers:
         """What this node's frames say about its disk."""
         self.short_nodes: set[int] = set()
         """The peers whose last frame said that their disk is short of space."""
+        self.lost: set[int] = set()
+        """The nodes that a recovery has given up. A frozen one may wake with its streams still open."""
         self.vitals = NodeVitals()
         self._clock = clock
         self._transport = transport
@@ -328,6 +330,8 @@ class Peers:
         try:
             while (message := await stream.receive()) is not None:
                 frame = replication_pb2.PeerFrame.FromString(message)
+                if self.lost and frame.from_node in self.lost:
+                    return  # its next stream is refused, with the reason
                 content = frame.WhichOneof("content") if self.accepts(frame) else None
                 if content == "appends":
                     self._take_appends(frame, outbox)

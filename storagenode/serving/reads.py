@@ -10,6 +10,7 @@ from __future__ import annotations
 from collections.abc import Callable, Hashable
 from functools import partial
 
+from trizone.cluster.archive.periods import FOREVER
 from trizone.cluster.cost import read_size
 from trizone.cluster.failures import failure_of
 from trizone.cluster.wire import storage_pb2
@@ -31,6 +32,7 @@ from trizone.storagenode.serving.stream_waits import StreamWaits, finds_nothing
 from trizone.storagenode.serving.vector_searches import SearchRun, VectorSearches
 from trizone.storagenode.serving.verified_scans import VerifiedScans
 from trizone.storagenode.state.changes import streams
+from trizone.storagenode.state.changes.stream_jumps import in_log_positions, in_shown_positions
 from trizone.storagenode.state.query import PartitionPage, reply_of
 
 REGION_KINDS = frozenset({"read_changes", "read_region", "drop_tombstones", "digest", "read_range"})
@@ -108,7 +110,10 @@ class ReadHandler:
         elif request.current:
             responder.statistics(hosted.partition.statistics())
         elif request.reader:
-            position = hosted.partition.readers.positions.get(request.reader, 0)
+            readers = hosted.partition.readers
+            position = readers.positions.get(request.reader, 0)
+            if 0 < readers.span.end <= position:
+                position = FOREVER  # a child may begin above the seal, if a survivor has repeated the split
             responder.statistics(storage_pb2.StatisticsReply(reader_position=position))
         else:
             self._propagation.await_index(hosted, request.index_wait, responder)
@@ -178,7 +183,6 @@ class ReadHandler:
         A long poll has a `limit` of 0: it asks only where the shard stands, and the consumer then reads the records
         with another request. `StreamWaits` answers a held poll itself, from `responder.request`.
         """
-        wanted = request.read_stream
         reply: storage_pb2.StreamReply | None = None
 
         def read_slice() -> bool:
@@ -188,7 +192,7 @@ class ReadHandler:
             if not hosted.may_read() or schema is None or schema.schema_version != request.schema_version:
                 responder.refuse(hosted.not_serving())
                 return True
-            ranges = hosted.partition.readers.streams
+            ranges, wanted = hosted.partition.readers.streams, in_log_positions(hosted.store, request.read_stream)
             if reply is None:
                 reply = streams.begin(hosted.store, wanted, schema, ranges)
             if not streams.read_slice(hosted.store, wanted, schema, ranges, reply):
@@ -196,7 +200,7 @@ class ReadHandler:
             if wanted.wait_ms and not (wanted.limit or wanted.list_shards) and finds_nothing(wanted, reply):
                 self._waits.add(hosted, responder)
             else:
-                responder.stream(reply)
+                responder.stream(in_shown_positions(hosted.store, reply))
             return True
 
         if not read_slice():

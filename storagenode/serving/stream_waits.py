@@ -18,6 +18,7 @@ from trizone.storagenode.core.store_errors import DAMAGE
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.serving.refusals import handle_damage
 from trizone.storagenode.state.changes import streams
+from trizone.storagenode.state.changes.stream_jumps import in_log_positions, in_shown_positions
 
 WAIT_SECONDS_MAX: Final = 10.0
 WAITS_MAX: Final = 10_000
@@ -81,14 +82,15 @@ class StreamWaits:
             responder.refuse(hosted.not_serving())
         else:
             try:
-                reply = streams.begin(hosted.store, request.read_stream, schema, hosted.partition.readers.streams)
+                wanted = in_log_positions(hosted.store, request.read_stream)
+                reply = streams.begin(hosted.store, wanted, schema, hosted.partition.readers.streams)
             except DAMAGE as error:
                 handle_damage(hosted, error, responder)
             else:
-                if not has_timed_out and finds_nothing(request.read_stream, reply):
+                if not has_timed_out and finds_nothing(wanted, reply):
                     self._watch(hosted, responder)
                     return
-                responder.stream(reply)
+                responder.stream(in_shown_positions(hosted.store, reply))
         self._waits.pop(responder).timer.cancel()
         hosted.watchers.pop(responder, None)
 

@@ -18,6 +18,7 @@ from contextlib import AbstractAsyncContextManager
 from functools import partial
 from typing import Final, NamedTuple
 
+from trizone.cluster.catalog.recoveries import is_being_recovered
 from trizone.cluster.catalog.topology import PartitionState
 from trizone.cluster.key_range import KeyRange, Split
 from trizone.replication.effects import HardState
@@ -97,6 +98,14 @@ class Children:
             for side, child in enumerate(seal.split.children)
             if self._replicas.get(child) is None and self._is_wanted(parent, child, founder.children[side])
         ]
+
+    def are_open(self, parent: HostedReplica, seal: SealCommand) -> bool:
+        """Return whether no more children will open. During a recovery, the catalog may yet want others."""
+        replica = parent.replica
+        is_undecided = is_being_recovered(
+            self._topology(), parent.partition_id, replica.voters, replica.membership.version
+        )
+        return not (is_undecided or self.unopened(parent, seal))
 
     def _is_wanted(self, parent: HostedReplica, child: int, replica: int) -> bool:
         """Return whether the catalog still wants this replica of a child, or does not know of the seal yet.

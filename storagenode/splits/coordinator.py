@@ -19,6 +19,7 @@ from dataclasses import replace
 from typing import Final
 
 from trizone.cluster.catalog.convert import split_to_wire
+from trizone.cluster.catalog.recoveries import RepeatedSplit, force_order
 from trizone.cluster.catalog.topology import PartitionState
 from trizone.cluster.key_range import Split
 from trizone.cluster.wire.node_pb2 import SplitReport
@@ -72,7 +73,24 @@ class SplitCoordinator:
 
     def _order(self, hosted: HostedReplica) -> Split | None:
         record = self._topology().partition(hosted.partition_id)
-        return record.split if record is not None and record.state is PartitionState.ACTIVE else None
+        if record is not None and record.state is PartitionState.ACTIVE:
+            return record.split
+        repeated = self._repeated(hosted)
+        return None if repeated is None else repeated.split
+
+    def _repeated(self, hosted: HostedReplica) -> RepeatedSplit | None:
+        """Return the split that a recovery wants this survivor to repeat."""
+        order = force_order(self._topology(), hosted.partition_id)
+        return order.repeats if order is not None and order.replica == hosted.replica.replica else None
+
+    def _founders(self, hosted: HostedReplica, split: Split) -> tuple[Founder, ...]:
+        """Return the children's first voters: each voter of the parent, with the ids of its two child replicas."""
+        membership, repeated = hosted.replica.membership, self._repeated(hosted)
+        ids = [repeated.replicas] if repeated else map(split.replica_ids, range(len(membership.voters)))
+        return tuple(
+            Founder(voter, hosted.node_of(voter), membership.is_log_only(voter), children)
+            for voter, children in zip(membership.voters, ids, strict=True)
+        )
 
     def _is_due(self, hosted: HostedReplica, order: Split) -> bool:
         """Return whether the order still stands, and the replica is an intact, serving leader that is not sealed."""
@@ -132,10 +150,10 @@ class SplitCoordinator:
         """
         copying = False
         while self._is_due(hosted, order):
-            founders = _founders(hosted, split)
+            founders = self._founders(hosted, split)
             plans = {each.replica: SplitPlan(split, hosted.keys, each.children) for each in founders if copying}
             replies = await self._members.poll(hosted, plans)
-            if not self._is_due(hosted, order) or founders != _founders(hosted, split):
+            if not self._is_due(hosted, order) or founders != self._founders(hosted, split):
                 continue
             present = {voter: reply for voter, reply in replies.items() if reply.state != SplitReply.ABSENT}
             blocking_reason = self._blocking_reason(hosted, present)
@@ -187,15 +205,6 @@ class SplitCoordinator:
             unused = age >= self._retry_seconds and hosted.partition.readers.drained
             _report(hosted, SplitReport(retirable=unused and released_by == membership and hosted.serving))
             await asyncio.sleep(min(WAIT_SECONDS + age / 50, WAIT_SECONDS_MAX))
-
-
-def _founders(hosted: HostedReplica, split: Split) -> tuple[Founder, ...]:
-    """Return the children's first voters: each voter of the parent, with the ids of its two child replicas."""
-    membership = hosted.replica.membership
-    return tuple(
-        Founder(voter, hosted.node_of(voter), membership.is_log_only(voter), split.replica_ids(number))
-        for number, voter in enumerate(membership.voters)
-    )
 
 
 def _report(hosted: HostedReplica, report: SplitReport | None) -> None:

@@ -130,7 +130,7 @@ class Participant:
         if seal is None or any(map(self.will_endow, children)):
             await self._attempt(self._copy_halves())
             return
-        are_durable = not self._children.unopened(hosted, seal) and await release.secure(children)
+        are_durable = self._children.are_open(hosted, seal) and await release.secure(children)
         hosted.splitting.note_children(are_durable=are_durable)
         if not are_durable:
             await asyncio.sleep(RETRY_SECONDS)

@@ -30,7 +30,7 @@ from trizone.replication.messages import NORMAL, Entry
 from trizone.storagenode.state import expiry as expiries
 from trizone.storagenode.state.attestations import save_attestations
 from trizone.storagenode.state.blocks import save_fence
-from trizone.storagenode.state.changes import stream_shards
+from trizone.storagenode.state.changes import stream_jumps, stream_shards
 from trizone.storagenode.state.changes.readers import ChangeReaders
 from trizone.storagenode.state.clock_history import (
     ClockHistory,
@@ -72,7 +72,14 @@ LAST_DELETE: Final = b"last delete"
 """The name of the row that holds the position of the partition's last delete: a missing item's version."""
 
 _POSITION = struct.Struct("<Q")
-_AFTER_SEAL: Final = (commands.SchemaCommand, ReadCommand, stream_shards.ShardsCommand, CutOffCommand, RewindCommand)
+_AFTER_SEAL: Final = (
+    commands.SchemaCommand,
+    ReadCommand,
+    stream_shards.ShardsCommand,
+    CutOffCommand,
+    RewindCommand,
+    stream_jumps.RecoveredCommand,
+)
 """The commands that a sealed partition still applies. They change only named rows and change rows."""
 
 
@@ -168,6 +175,8 @@ class WriteBatchBuilder:
                     self._store.keys.require()
                     self.batch.encrypts |= is_first
                 self._set_readers(self.readers.with_schema(self.schema, position, self.batch, first=is_first))
+                if self.readers.streams:
+                    self._close_missed_shards(self.schema, position)
                 self.expiry = expiries.with_schema(self.expiry, self.schema, position, self.batch, first=is_first)
                 self.local = local_indexes_of(self.schema)
                 self._is_global = is_global(self.schema)
@@ -211,6 +220,24 @@ class WriteBatchBuilder:
             case BlockCommand():
                 self._add_block(command, position)
                 return 0
+            case stream_jumps.RecoveredCommand():
+                self._add_recovery(command, position)
+                return 0
+
+    def _add_recovery(self, command: stream_jumps.RecoveredCommand, position: int) -> None:
+        """Part from the history that the lost replicas had, for streams and for other regions."""
+        end_term(position - 1, self._store, self.batch)
+        stream_jumps.add_jump(command, self._store, self.batch)
+        if definition := self.batch.meta.get(SCHEMA) or self._store.meta(SCHEMA):
+            streams = decode_table(definition).open_streams
+            stream_jumps.close_shards(streams, position, self.readers.streams, self._store, self.batch)
+
+    def _close_missed_shards(self, schema: Table, position: int) -> None:
+        """Close the first shard of each stream that begins here, but had begun on the replicas that were lost."""
+        ranges, recovered_ms = self.readers.streams, stream_jumps.recovered_ms(self._store, self.batch)
+        begun = {label for label, known in ranges.items() if known.first == position}
+        missed = [each for each in schema.open_streams if each.label in begun and each.enabled_ms < recovered_ms]
+        stream_jumps.close_shards(missed, position, ranges, self._store, self.batch)
 
     def _add_block(self, command: BlockCommand, position: int) -> None:
         """Add a block of sorted rows from a bulk load: all at once, unless other rows must be derived from each."""

@@ -1,9 +1,10 @@
 """An operator's last resort: restarts a partition from one surviving replica after its majority is lost.
 
 With the node stopped, a membership with the survivor as sole voter is appended to its log, in an epoch far above any
-that the lost replicas could have reached. On start, the replica elects itself, commits its whole log and adds new
-replicas. Writes that only the lost replicas acknowledged are lost, and unacknowledged writes may commit. It therefore
-needs an explicit order that names the partition and replica.
+that the lost replicas could have reached. On start, the replica elects itself and commits its whole log.
+Auto-admin notices that, and repairs the rest as in any recovery (`autoadmin/recovery/`). Writes that only the lost
+replicas acknowledged are lost, and unacknowledged writes may commit. It therefore needs an explicit order that names
+the partition and replica.
 
 An *epoch* is a Raft term. The command `trizone node recover` (`trizone/cli/node_recovery.py`) uses this module.
 """
@@ -13,28 +14,28 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable
 from contextlib import closing, suppress
 from dataclasses import dataclass
-from typing import Final
 
 import msgspec
 
+from trizone.cluster.catalog.recoveries import AHEAD, last_recovery
+from trizone.cluster.features import Feature
 from trizone.cluster.flush_counts import FlushCounts
 from trizone.cluster.runtime.disk import Disk
 from trizone.cluster.runtime.files import read_file
 from trizone.replication.effects import HardState
 from trizone.replication.membership import Member, Membership
-from trizone.replication.messages import MEMBERSHIP, Entry
+from trizone.replication.reconfiguration import forced_entries
+from trizone.storagenode.control.catalog_copy import load_catalog
 from trizone.storagenode.core.identity import FILE_NAME, Identity
 from trizone.storagenode.log.node_log import NodeLog, RecoveredReplica
 from trizone.storagenode.log.segments import has_log
 from trizone.storagenode.replicas.health_file import load_healths, save_healths
+from trizone.storagenode.state.changes.stream_jumps import RecoveredCommand, encode_recovered
 from trizone.storagenode.storage import stop_files
 from trizone.storagenode.storage.snapshot_folder import SnapshotFolder
 from trizone.storagenode.storage.snapshot_recovery import founding_membership, log_summary
 from trizone.storagenode.storage.stop_files import LastStop
 from trizone.storagenode.storage.store import StoreBroken, Stores
-
-AHEAD: Final = 1_000
-"""Added to the survivor's epoch and membership version, to exceed those of the lost replicas."""
 
 
 class RecoveryRefused(Exception):  # noqa: N818 - an answer, not a fault
@@ -97,27 +98,36 @@ class StoppedNode:
         """The replicas of these (partition, replica). Raises RecoveryRefused when one of them cannot lead alone."""
         return [self._checked(partition, replica) for partition, replica in orders]
 
-    def lead_alone(self, orders: Iterable[tuple[int, int]]) -> None:
-        """Durably make each (partition, replica) the sole voter in its log.
+    def lead_alone(self, orders: Iterable[tuple[int, int]], stores: Stores | None = None, now: float = 0.0) -> None:
+        """Durably make each (partition, replica) the sole voter in its log, at the wall-clock time `now`.
 
-        If one is refused, none is changed. Raises RecoveryRefused, LogError.
+        The `stores` show how much of each log is committed. If one is refused, none is changed. Raises RecoveryRefused,
+        LogError.
         """
-        healths = load_healths(self._disk, self._data)
+        healths, topology = load_healths(self._disk, self._data), load_catalog(self._disk, self._data)
+        number = last.number + 1 if (last := last_recovery(topology)) else 1
         for survivor in self.check(orders):
             # Forget recorded damage. A replica that differed from the lost ones would wait for a repair from them.
             healths.pop(survivor.replica, None)
             epoch = survivor.epoch + AHEAD
-            alone = Membership(
-                (survivor.replica,), survivor.membership.version + AHEAD, (Member(survivor.replica, self.node),)
-            )
-            entry = Entry(epoch, survivor.last_position + 1, alone.encode(), MEMBERSHIP)
+            member, version = Member(survivor.replica, self.node), survivor.membership.version + AHEAD
+            recovered = RecoveredCommand(self._committed(survivor, stores), number, int(now * 1000))
+            payloads = [encode_recovered(recovered)] if topology.required_level >= Feature.RECOVERIES else []
             self._log.append_hard_state(survivor.partition, HardState(epoch, survivor.replica))
-            self._log.append_entries(survivor.partition, [entry])
+            self._log.append_entries(
+                survivor.partition, forced_entries(member, version, epoch, survivor.last_position, payloads)
+            )
         while self._log.pending():
             batch = self._log.take()
             self._log.write(batch)
             self._log.written(batch)
         save_healths(self._disk, self._data, healths)
+
+    def _committed(self, survivor: Survivor, stores: Stores | None) -> int:
+        """Return the last position that is known to be committed. After a power cut, no store may be opened."""
+        ids = survivor.partition, survivor.replica
+        applied = _applied(stores, *ids) if stores is not None and self._stop.trusted and stores.exists(*ids) else 0
+        return min(max(applied, self._log.snapshot_position(survivor.partition)), survivor.last_position)
 
     def set_aside_newer_states(self, stores: Stores) -> list[int]:
         """Move away the stores and snapshots that may be ahead of the log, and return their partitions.

@@ -16,6 +16,7 @@ from functools import partial
 from multiprocessing.pool import IMapIterator
 from pathlib import Path
 
+from tests.simulation.disasters.scenario import draw_disaster, run_disaster
 from tests.simulation.harness.seeds import for_seed
 from tests.simulation.harness.trace import Trace
 from tests.simulation.healing.scenario import draw_healing, run_healing
@@ -42,6 +43,7 @@ from tests.simulation.swarm.scenario import run_swarm
 SCENARIOS = {
     "storm": (lambda _: Plan(), run_storm),
     "regions": (lambda _: RegionsPlan(), run_regions),
+    "disaster": (draw_disaster, run_disaster),
     "healing": (draw_healing, run_healing),
     "strong": (draw_strong, run_strong),
     "splits": (draw_plan, run_splits),

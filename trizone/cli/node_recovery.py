@@ -20,6 +20,7 @@ from msgspec.structs import replace
 from trizone.cluster.catalog.splits import shown_name
 from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.catalog.witnesses import witnessed_names
+from trizone.cluster.features import Feature
 from trizone.cluster.runtime.local_disk import LocalDisk
 from trizone.cluster.settings import StorageNodeSettings
 from trizone.errors import CommandError
@@ -41,6 +42,10 @@ WARNING = (
 LOSS_WARNING = (
     "Nothing was changed. If the other nodes are intact, start this one with an empty folder instead. Otherwise, "
     "writes that it has forgotten may be lost on all nodes. Say --unsafe to do it."
+)
+UPGRADE_WARNING = (
+    "This node has not seen its cluster finish the upgrade to version 0.6.0, so consumers of streams may skip records "
+    "afterwards. To avoid that, upgrade and start all remaining processes, and use `trizone cluster recover`."
 )
 JOURNAL_WARNING = (
     "This region votes for tables with strong consistency: {}. It may forget writes that it has confirmed, so it "
@@ -67,29 +72,33 @@ def recover(arguments: argparse.Namespace) -> None:
             if (survivor.partition, survivor.replica) in orders:
                 print(risk(survivor, lambda each: _name(topology, each)), file=sys.stderr)
         _warn_of_journals(topology)
+        if orders and topology.required_level < Feature.RECOVERIES:
+            print(UPGRADE_WARNING, file=sys.stderr)
         node.check(orders)
         if not arguments.unsafe:
             raise CommandError(WARNING, code=1)
         if arguments.accept_loss:
             _accept_loss(node, folder, settings)
         if orders:
-            node.lead_alone(orders)
+            node.lead_alone(orders, _stores(folder), time.time())
             print(f"{len(orders)} partitions go on with this node's replicas once node {settings.name} is started.")
-            print("Do not start the other replicas' nodes on their old folders: any that has newer writes would stop.")
+            print("Do not start the other replicas' nodes on their old folders before this one has joined the cluster.")
 
 
 def _accept_loss(node: StoppedNode, folder: str, settings: StorageNodeSettings) -> None:
     """Allow a node that has lost flushed writes to vote again. Stores that may be ahead of its log are set aside."""
-    disk = LocalDisk()
-    stores = LmdbStores(disk, f"{folder}/partitions", f"{folder}/trash", time.time)
-    newer = node.set_aside_newer_states(stores)
+    newer = node.set_aside_newer_states(_stores(folder))
     if newer:
         print(
             f"The stores or snapshots of {counted(len(newer), 'partition')} may be newer than the log. They are now in "
             f"{folder}/trash, which the node empties after a day, or in {folder}/forgotten."
         )
-    accept_loss(disk, folder, settings.cluster_id)
+    accept_loss(LocalDisk(), folder, settings.cluster_id)
     print(f"Node {settings.name} votes again with the data that it has, once it is started.")
+
+
+def _stores(folder: str) -> LmdbStores:
+    return LmdbStores(LocalDisk(), f"{folder}/partitions", f"{folder}/trash", time.time)
 
 
 def _settings(data: Path, files: Sequence[str], name: str) -> StorageNodeSettings:

@@ -45,7 +45,8 @@ class Reconfiguration:
         The replica must have its state, and `version` and `epoch` must exceed those of all other replicas.
         """
         state = self._state
-        assert not (state.lacks_state or state.log_only), "only a replica with a state can go on alone"
+        assert not state.lacks_state, "only a replica with a state can go on alone"
+        assert not state.log_only, "a log replica has no items"
         assert epoch > state.epoch, "the entries need an epoch of their own"
         effects = EffectsBuilder()
         transitions.raise_epoch(state, epoch, now, effects)

@@ -91,6 +91,12 @@ class SnapshotRules:
         state = self._state
         state.snapshot_need.cancel_repair()
 
+    def forget_leader(self) -> None:
+        """Be content with any state that this log continues, because the leader that wanted a later one is lost."""
+        need = self._state.snapshot_need
+        if need.wanted is not None and not need.is_repairing:
+            need.wanted = self._state.log.first_position - 1
+
     def lose_state(self, now: float) -> Effects:
         """Stop leading, campaigning and applying, until `restored` or `installed` reports a new applied state."""
         state = self._state

@@ -15,6 +15,7 @@ Layout, little endian and with sizes in bytes, after one byte of format version 
 * INDEX_WRITE, READ, TOUCH: see `indexes`.
 * BLOCK: see `blocks`.
 * SHARDS: see `changes.stream_shards`.
+* RECOVERED: see `changes.stream_jumps`.
 * EXPIRY: see `expiry`.
 * SEAL: see `lineage`.
 * REWIND, FLOOR: see `clock_history`.
@@ -36,7 +37,7 @@ from typing import TypeAlias
 import msgspec
 
 from trizone.storagenode.state import clock_history, expiry, lineage, received, terms
-from trizone.storagenode.state.changes import stream_shards
+from trizone.storagenode.state.changes import stream_jumps, stream_shards
 from trizone.storagenode.state.commands import blocks, forgetting, indexes, transactions
 from trizone.storagenode.state.commands import regions as regional
 from trizone.storagenode.state.commands import transaction_groups as groups
@@ -84,6 +85,7 @@ Command: TypeAlias = (
     | indexes.TouchCommand
     | blocks.BlockCommand
     | stream_shards.ShardsCommand
+    | stream_jumps.RecoveredCommand
     | expiry.ExpiryCommand
     | regional.RegionalCommand
     | regional.TombstonesCommand
@@ -126,6 +128,7 @@ _DECODERS: dict[bytes, Callable[[bytes], Command]] = {
     bytes((FORMAT_VERSION, indexes.TOUCH)): indexes.decode_touch,
     bytes((FORMAT_VERSION, blocks.BLOCK)): blocks.decode_block,
     bytes((FORMAT_VERSION, stream_shards.SHARDS)): stream_shards.decode_shards,
+    bytes((FORMAT_VERSION, stream_jumps.RECOVERED)): stream_jumps.decode_recovered,
     bytes((FORMAT_VERSION, expiry.EXPIRY)): expiry.decode_expiry,
     bytes((FORMAT_VERSION, regional.REGIONAL)): regional.decode_regional,
     bytes((FORMAT_VERSION, regional.TOMBSTONES)): regional.decode_tombstones,

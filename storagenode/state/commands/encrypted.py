@@ -4,7 +4,7 @@ A plain payload begins with the format version 1 and a byte that names its comma
 the same command byte, and then an *envelope*: the authenticated ciphertext of the whole plain payload.
 
 The first two bytes are its associated data. A leader encrypts with the last data key of the newest SCHEMA entry before
-it in the log. SCHEMA entries (table definitions) and SEAL entries (splits) hold no items and stay plain.
+it in the log. SCHEMA (table definitions), SEAL (splits) and RECOVERED entries hold no items and stay plain.
 """
 
 from __future__ import annotations
@@ -15,11 +15,12 @@ from trizone.cluster.encryption.envelope import EnvelopeError, TableCipher
 from trizone.replication.messages import NORMAL, Entry
 from trizone.storagenode.core.store_errors import StoreBroken
 from trizone.storagenode.state import lineage
+from trizone.storagenode.state.changes.stream_jumps import RECOVERED
 from trizone.storagenode.state.commands import codec as commands
 from trizone.storagenode.storage.encrypted_rows import ReplicaKeys
 
 ENCRYPTED: Final = 2
-_STAY_PLAIN: Final = (commands.SCHEMA, lineage.SEAL)
+_STAY_PLAIN: Final = (commands.SCHEMA, lineage.SEAL, RECOVERED)
 
 
 def encrypt_payload(payload: bytes, cipher: TableCipher) -> bytes:

@@ -114,6 +114,11 @@ def split_to_wire(split: Split) -> common_pb2.Split:
     return common_pb2.Split(cut=split.cut, left=split.left, right=split.right)
 
 
+def split_from_wire(split: common_pb2.Split) -> Split:
+    """A split from its wire form."""
+    return Split(split.cut, split.left, split.right)
+
+
 def partition_from_wire(record: common_pb2.PartitionRecord) -> Partition:
     """A partition's record."""
     return Partition(
@@ -132,7 +137,7 @@ def partition_from_wire(record: common_pb2.PartitionRecord) -> Partition:
         tuple(record.founders),
         record.parent,
         tuple(record.children),
-        Split(record.split.cut, record.split.left, record.split.right) if record.HasField("split") else None,
+        split_from_wire(record.split) if record.HasField("split") else None,
         record.first_leader,
     )
 

@@ -14,8 +14,9 @@ from typing import Final
 import msgspec
 
 from trizone.cluster.catalog.records import RecordKind
-from trizone.cluster.catalog.topology import Partition, Topology
+from trizone.cluster.catalog.topology import Partition, PartitionState, Topology
 from trizone.cluster.features import Feature
+from trizone.cluster.key_range import Split
 
 AHEAD: Final = 1_000
 """Added to a survivor's epoch and versions, to exceed those of the lost replicas."""
@@ -69,6 +70,13 @@ class ClusterRecovery(msgspec.Struct, frozen=True, omit_defaults=True):
     """What it waits for, in sentences."""
 
 
+class RepeatedSplit(msgspec.Struct, frozen=True):
+    """A split that a survivor has missed and is to repeat, and the ids of the children's replicas on its node."""
+
+    split: Split
+    replicas: tuple[int, int]
+
+
 class ForceOrder(msgspec.Struct, frozen=True, omit_defaults=True):
     """Makes `replica` the only voter, in a membership of `version` and at least in `epoch`."""
 
@@ -77,8 +85,7 @@ class ForceOrder(msgspec.Struct, frozen=True, omit_defaults=True):
     epoch: int
     recovery: int
     wall_ms: int
-    children: tuple[int, int] | None = None
-    """The ids of the children's replicas, if the survivor is to repeat a split that it has missed."""
+    repeats: RepeatedSplit | None = None
 
 
 RECOVERIES: Final = RecordKind("recovery", ClusterRecovery)
@@ -104,7 +111,15 @@ def is_lost(topology: Topology, process: int) -> bool:
     return str(process) in topology.records.get(LOST.name, ())
 
 
+def is_being_recovered(topology: Topology, partition: int, voters: Sized, version: int) -> bool:
+    """Return whether the partition, whose membership has these voters and this version, is left to a recovery."""
+    if force_order(topology, partition) is not None:
+        return True
+    record = topology.partition(partition)
+    return record is not None and is_newly_forced(topology, record, voters, version)
+
+
 def is_newly_forced(topology: Topology, record: Partition, voters: Sized, version: int) -> bool:
     """Return whether a membership was forced, and a recovery has yet to write it into the partition's record."""
     is_ahead = len(voters) == 1 and version > record.membership_version + AHEAD // 2
-    return is_ahead and topology.required_level >= Feature.RECOVERIES
+    return is_ahead and record.state is not PartitionState.DROPPED and topology.required_level >= Feature.RECOVERIES

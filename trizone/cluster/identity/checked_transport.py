@@ -8,6 +8,7 @@ from typing import TypeAlias
 
 import msgspec
 
+from trizone.cluster.catalog.recoveries import is_lost
 from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.features import Feature
 from trizone.cluster.identity import rules
@@ -81,6 +82,12 @@ class CheckedTransport:
         """Close the wrapped transport."""
         await self.unchecked.close()
 
+    def check_not_lost(self, sender: Introduction) -> None:
+        """Raise CallRefusedError if a recovery has given up this storage node or member of auto-admin."""
+        if is_lost(self.topology(), sender.node or sender.member):
+            finding = "a recovery has given it up as lost, and the cluster has gone on without its data"
+            raise rules.refusal(rules.RefusalCause.LOST, self._own, sender, finding)
+
     def _signed(self, method: str, to: Envelope) -> Envelope:
         own = self.introduction()
         # All processes of a fork or a launch check envelopes, so one that does not may be the copy's original.
@@ -98,6 +105,8 @@ class CheckedTransport:
                 return
             rules.check_envelope(self.introduction(), method, envelope, self._name_of)
             if envelope.sender is not None and envelope.sender.role != OPERATOR:
+                if not method.startswith(REGIONS):
+                    self.check_not_lost(envelope.sender)
                 for check in self.checks:
                     await check(method, envelope.sender)
         except CallRefusedError as error:

@@ -47,13 +47,14 @@ class Clones:
         self._holders[sender.node] = sender
 
     async def answer_claim(self, message: bytes) -> bytes:
-        """Tell a starting node why it would be refused as a clone, or return b"". Its run is not recorded."""
+        """Tell a starting node why it is refused as a clone or as lost, or return b"". Its run is not recorded."""
         claimant = msgspec.json.decode(message, type=Introduction)
         try:
             check_cluster(self._transport.introduction(), claimant)
+            self._transport.check_not_lost(claimant)
             await self._check_holder(claimant)
         except CallRefusedError as error:
-            if error.cause == RefusalCause.CLONE:  # a fork has nodes of the same ids, and that is fine
+            if error.cause in (RefusalCause.CLONE, RefusalCause.LOST):  # a fork has nodes of the same ids
                 self._transport.refusals.add(error)
                 return str(error).encode()
         return b""

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from typing import Protocol
 
+from trizone.cluster.catalog.recoveries import AHEAD
 from trizone.cluster.catalog.topology import Partition, PartitionState, Topology
 from trizone.cluster.key_range import Split
 from trizone.cluster.requests.call import Call, reads_changes
@@ -29,6 +30,7 @@ class PartitionMap:
     def __init__(self) -> None:
         self.splits: dict[int, Split] = {}
         """By parent, ancestors first."""
+        self._versions: dict[int, int] = {}  # by parent: its membership's version when the split was learned
         self._catalog: Topology | None = None
         self._merged = Topology()
 
@@ -44,10 +46,18 @@ class PartitionMap:
             self._catalog = self._merged = catalog
             for parent, split in list(self.splits.items()):
                 merged = self._merged.with_split(parent, split)
-                if merged is self._merged:  # the parent is no longer active: the catalog has caught up
+                # The first holds once the parent is no longer active: the catalog has caught up.
+                if merged is self._merged or self._was_forced(merged.partitions[parent]):
                     del self.splits[parent]
-                self._merged = merged
+                    self._versions.pop(parent, None)
+                else:
+                    self._merged = merged
         return self._merged
+
+    def _was_forced(self, parent: Partition) -> bool:
+        """Return whether the parent has since continued from a survivor, which may have missed the split."""
+        version = parent.membership_version
+        return version > self._versions.setdefault(parent.id, version) + AHEAD // 2
 
 
 def named_by(topology: Topology, call: Call) -> Partition:

@@ -1,0 +1,176 @@
+"""Finds out from the nodes' reports what is left of each partition without the lost nodes. Pure.
+
+A *remnant* is a replica on a node that is not lost. It is a *survivor* if it has entries and the state that they lead
+to, or is restoring that state from its own disk. A partition that has split is *sealed*. Each of its replicas then
+passes its items to the two children's replicas on its node, its *heirs*, and deletes them.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Mapping, Set
+from dataclasses import dataclass
+from functools import cached_property
+
+from trizone.cluster.catalog.recoveries import force_order, is_newly_forced
+from trizone.cluster.catalog.topology import Partition, PartitionState, ReplicaPlace, Topology
+from trizone.cluster.replica_problems import ReplicaProblem
+from trizone.cluster.wire import node_pb2
+from trizone.dynamo.table import Table
+from trizone.replication.membership import Membership
+from trizone.replication.quorum import is_majority
+
+
+@dataclass(frozen=True)
+class Remnant:
+    """A replica's report, and its node."""
+
+    node: int
+    report: node_pb2.ReplicaReport
+
+    @cached_property
+    def membership(self) -> Membership:
+        """The last membership in its log, committed or not."""
+        report = self.report
+        if report.pending_membership:
+            return Membership.decode(report.pending_membership)
+        return Membership(tuple(report.voters), report.membership_version, old_voters=tuple(report.old_voters))
+
+    @property
+    def log_end(self) -> tuple[int, int]:
+        """The epoch and position of its last entry, by which Raft compares logs."""
+        return self.report.last_epoch, self.report.position
+
+    @property
+    def survives(self) -> bool:
+        """Whether it can lead alone, now or soon, and has anything to lead with."""
+        report = self.report
+        return bool(report.position) and not report.log_only and (report.has_own_state or not report.lacks_state)
+
+    @property
+    def has_items(self) -> bool:
+        """Whether it survives, and has not deleted its items after a split."""
+        return self.survives and bool(self.report.items or not self.report.split.sealed_at)
+
+    @property
+    def heirs(self) -> tuple[int, ...]:
+        """The ids of the left and the right child's replica on its node, if it is sealed and was a voter then."""
+        return next(((each.left, each.right) for each in self.report.split.members if each.node == self.node), ())
+
+
+class Remnants:
+    """What is left without the `lost` nodes. `reports` has the replicas of each node that answers."""
+
+    def __init__(
+        self, topology: Topology, reports: Mapping[int, Iterable[node_pb2.ReplicaReport]], lost: Set[int]
+    ) -> None:
+        self.topology = topology
+        self.lost = lost
+        self.nodes = sorted(node for node in reports if node in topology.nodes and node not in lost)
+        self._by_partition: dict[int, list[Remnant]] = defaultdict(list)
+        self._needs_force: dict[int, bool] = {}
+        for node in self.nodes:
+            for report in reports[node]:
+                self._by_partition[report.partition].append(Remnant(node, report))
+
+    def tables(self) -> list[Table]:
+        """Return all tables, except those that hold an index."""
+        return [each.table for _, each in sorted(self.topology.tables.items()) if not each.table.index_of]
+
+    def partitions_of(self, *tables: int) -> list[Partition]:
+        """Return the sealed and the active partitions of these tables, parents before their children."""
+        sealed, active = self.topology.sealed_partitions_of, self.topology.partitions_of
+        return [each for table in tables for each in (*sealed(table), *active(table))]
+
+    def index_partitions(self, table: Table) -> list[Partition]:
+        """Return the partitions of the table's global and vector indexes."""
+        return self.partitions_of(*(index.table for index in table.derived_indexes))
+
+    def in_use(self, partition: int) -> Partition | None:
+        """Return the partition, unless it was dropped."""
+        found = self.topology.partition(partition)
+        return None if found is None or found.state is PartitionState.DROPPED else found
+
+    def descendants(self, partition: Partition) -> Iterator[Partition]:
+        """Yield all partitions that were split from this one."""
+        for child in filter(None, map(self.in_use, partition.children)):
+            yield child
+            yield from self.descendants(child)
+
+    def of(self, partition: Partition) -> list[Remnant]:
+        """Return the partition's remnants, except those that are about to be dropped."""
+        dropping = {order.replica for order in partition.dropping}
+        return [each for each in self._by_partition[partition.id] if each.report.replica not in dropping]
+
+    def silent_nodes(self, partitions: Iterable[Partition]) -> set[int]:
+        """Return the nodes of these partitions that neither answer nor are lost."""
+        return {place.node for each in partitions for place in each.replicas}.difference(self.nodes, self.lost)
+
+    def forced_offline(self, partition: Partition) -> list[Remnant]:
+        """Return the remnants that `trizone node recover` has forced, until a recovery takes them over."""
+        if force_order(self.topology, partition.id) is not None:
+            return []
+        return [
+            each
+            for each in self.of(partition)
+            if is_newly_forced(self.topology, partition, each.membership.voters, each.membership.version)
+        ]
+
+    def needs_force(self, partition: Partition) -> bool:
+        """Return whether the partition has lost its majority, and has no order yet."""
+        if partition.id not in self._needs_force:
+            has_order = force_order(self.topology, partition.id) is not None
+            is_needed = not has_order and (self._lacks_majority(partition) or bool(self.forced_offline(partition)))
+            self._needs_force[partition.id] = is_needed
+        return self._needs_force[partition.id]
+
+    def _lacks_majority(self, partition: Partition) -> bool:
+        """Judge by the newest log of a replica that could campaign, since the catalog only says what is wanted."""
+        if not self.lost:
+            return False
+        remnants = self.of(partition)
+        is_full = {place.replica: not place.log_only for place in partition.replicas if place.node not in self.lost}
+        is_full.update((each.report.replica, not each.report.log_only) for each in remnants)
+        able = [each for each in remnants if each.membership.voters and (each.survives or each.report.log_only)]
+        if able:
+            membership = max(able, key=lambda each: each.log_end).membership
+        elif any(place.node in self.lost for place in partition.replicas):
+            membership = Membership(partition.founders)
+        else:
+            return False
+        return not (is_majority(membership, is_full) and any(map(is_full.get, membership.replicas())))
+
+    def survivor(self, partition: Partition) -> Remnant | None:
+        """Return the best survivor: the operator's choice, else an undamaged one, and then that with the newest log.
+
+        If a descendant has none, a survivor that still has the items comes before one with a newer log.
+        """
+        forced = self.forced_offline(partition)
+        needs_items = any(map(self.lacks_items, filter(None, map(self.in_use, partition.children))))
+
+        def rank(each: Remnant) -> tuple[object, ...]:
+            is_sound = each.report.trouble != ReplicaProblem.STRANDED
+            return each in forced, is_sound, needs_items and each.has_items, each.log_end, each.report.applied
+
+        return max((each for each in self.of(partition) if each.survives), key=rank, default=None)
+
+    def lacks_items(self, partition: Partition) -> bool:
+        """Return whether some of the partition's keys are neither on a replica of it nor on one of a descendant."""
+        if any(each.has_items for each in self.of(partition)):
+            return False
+        if partition.state is PartitionState.ACTIVE:
+            return self.needs_force(partition)
+        return any(map(self.lacks_items, filter(None, map(self.in_use, partition.children))))
+
+    def heir(self, partition: Partition) -> ReplicaPlace | None:
+        """Return a replica of the partition to which its sealed parent's replica can still pass the items."""
+        parent = self.in_use(partition.parent)
+        givers = [each for each in self.of(parent) if each.has_items] if parent else []
+        return next(filter(None, (partition.replica(heir) for each in givers for heir in each.heirs)), None)
+
+    def ancestor(self, partition: Partition) -> Remnant | None:
+        """Return the survivor of the nearest ancestor that still has items."""
+        if (parent := self.in_use(partition.parent)) is None:
+            return None
+        givers = [each for each in self.of(parent) if each.has_items]
+        return max(givers, key=lambda each: each.log_end) if givers else self.ancestor(parent)
