@@ -52,6 +52,7 @@ from trizone.autoadmin.plans.summary import Summary, summary
 from trizone.autoadmin.recovery import steps as recovery_steps
 from trizone.autoadmin.splits.service import SplitControl
 from trizone.autoadmin.table_keys import TableKeyControl
+from trizone.cluster.catalog.recoveries import leaves_one_zone
 from trizone.cluster.catalog.splits import SPLIT_METHOD
 from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.clients.archive import METHOD as ARCHIVE_METHOD
@@ -116,7 +117,7 @@ class AutoAdmin:
             transport,
             lambda: self.topology,
             process_name("auto-admin", settings.listen),
-            has_sole_voter=lambda: self._control.view.has_sole_voter(),
+            has_sole_voter=lambda: leaves_one_zone(self.topology) or self._control.view.has_sole_voter(),
         )
         self._gathering = Gathering(self._member, self._control)
         self._control.replicate_by(self._member)

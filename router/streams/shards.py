@@ -135,7 +135,9 @@ async def read_shard(
     # `reply.end` is 0 while the shard is open.
     goes_on = reply.known and not 0 < reply.end <= reply.next_position
     following = RecordPosition(reply.next_position, reply.next_number) if goes_on else None
-    trimmed, lacks_start = 0 < place.position <= reply.trimmed, not place.position and reply.first < reply.trimmed
+    # A place from before a forced recovery can lie below the whole shard, although none of it has expired.
+    has_expired = reply.first < reply.trimmed
+    trimmed, lacks_start = has_expired and 0 < place.position <= reply.trimmed, has_expired and not place.position
     return ShardPage(reply.records, following, reply.next_position > reply.applied, trimmed, lacks_start)
 
 

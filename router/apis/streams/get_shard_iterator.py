@@ -12,6 +12,7 @@ from typing import Any
 import orjson
 
 from trizone.api.tables.table_checks import INVALID
+from trizone.cluster.catalog.recoveries import STREAM_JUMP
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import ApiError, resource_not_found, validation
 from trizone.dynamo.strict import StrictRule
@@ -91,7 +92,8 @@ def _place(body: dict[str, Any], reply: storage_pb2.StreamReply) -> RecordPositi
 def _at_sequence(sequence: str, reply: storage_pb2.StreamReply, *, after: bool) -> RecordPosition:
     place = place_of(sequence)
     # The StartingSequenceNumber is below all records, so both "at" and "after" it mean the first record.
-    if place == shard_start(reply.first):
+    # So does a number from before a forced recovery that has renumbered the whole shard.
+    if place == shard_start(reply.first) or (place and place.position // STREAM_JUMP < reply.first // STREAM_JUMP):
         place, after = RecordPosition(reply.first + 1), False
     if place is None or not reply.first < place.position <= (reply.end or reply.applied + 1):
         raise validation(f"Invalid SequenceNumber: {sequence} is not in the range of the shard")

@@ -17,6 +17,7 @@ from typing import Final, NamedTuple
 
 import msgspec
 
+from trizone.cluster.catalog.recoveries import STREAM_JUMP
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.table import TableStream
 from trizone.storagenode.state.changes import stream_shards
@@ -25,8 +26,6 @@ from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.store import StoreRows, WriteBatch
 
 RECOVERED: Final = 51
-STEP: Final = 10**13
-"""More entries than a partition logs in 30 years at 10,000 a second."""
 
 _ENTRY = struct.Struct("<BBQQQ")
 _ROW: Final = b"jumps"
@@ -62,7 +61,7 @@ def decode_recovered(payload: bytes) -> RecoveredCommand:
 def add_jump(command: RecoveredCommand, store: StoreRows, batch: WriteBatch) -> None:
     """Add the entry's jump to the batch."""
     jumps = _jumps(store, batch)
-    offset = max(command.recovery * STEP, (jumps[-1].offset if jumps else 0) + STEP)
+    offset = max(command.recovery * STREAM_JUMP, (jumps[-1].offset if jumps else 0) + STREAM_JUMP)
     kept = [each for each in jumps if each.after < command.committed]
     batch.meta[_ROW] = layout.checked(msgspec.msgpack.encode([*kept, Jump(command.committed, offset, command.wall_ms)]))
 

@@ -1,12 +1,20 @@
 """What a survivor can have missed, and what must agree with it after either command."""
 
+import asyncio
 from functools import partial
+from unittest.mock import AsyncMock, patch
 
 import pytest
 
 from tests.simulation.disasters.site import TABLE, tell
 from tests.support.waiting import until
-from trizone.cluster.catalog.recoveries import Fate
+from trizone.autoadmin.catalog.actions import AddReplica
+from trizone.autoadmin.catalog.membership import with_steps
+from trizone.cluster.catalog.recoveries import Fate, last_recovery
+from trizone.cluster.catalog.topology import MembershipChange
+from trizone.storagenode.splits.coordinator import SplitCoordinator
+from trizone.storagenode.splits.sealing import Sealing
+from trizone.storagenode.state.partition import PartitionMachine
 
 pytestmark = pytest.mark.extended
 
@@ -60,3 +68,221 @@ async def a_survivor_lags(misses, offline, site):
 @pytest.mark.parametrize("misses", [misses_writes, misses_two_splits, misses_a_table])
 def test_all_that_follows_a_table_agrees_with_a_survivor_that(misses, offline):
     tell(partial(a_survivor_lags, misses, offline))
+
+
+async def only_the_index_lags(site):
+    (index,) = site.partitions(index=True)
+    (node,) = [node for node in site.nodes("a") if node.node.hosted(index.id)]
+    await lag(site, node.name)
+    await site.put(range(10, 40))
+    await site.lose("b", "c")
+    await site.recover()
+    assert len(await site.scan(IndexName="by-group")) == 40
+    await site.check()
+
+
+async def one_child_survives(site):
+    """The left child has a new replica in zone a, while the right one's items are only in the parent's old replica."""
+    old = dict(await lag(site, "node-a"))
+    (parent,) = site.partitions()
+    await site.split(parent)
+    left, right = site.partitions()
+    await site.split(right)
+    new = dict(await site.put(range(20)))
+    await move(site, left, "node-a", "node-a2")
+    await site.consume()
+    await site.lose("b", "c")
+    await site.recover()
+    found = dict(await site.scan())
+    assert [(each.id, each.keys) for each in site.partitions()] == [(left.id, left.keys), (right.id, right.keys)]
+    assert (len(found.items() & old.items()), len(found.items() & new.items())) == (10, 10)
+    await site.check()
+
+
+async def move(site, partition, source, target):
+    nodes = {node.name: node.id for node in site.topology.nodes.values()}
+    leaving = partition.replica_on(nodes[source]).replica
+    step = AddReplica(partition.id, nodes[target], (leaving,), MembershipChange.REPLACE)
+    await site.cluster.auto_admin.service._control.change(lambda catalog: with_steps(catalog, [step]))
+    assert await until(lambda: not site.topology.partition(partition.id).replica(leaving))
+
+
+async def a_majority_is_left_alone(site):
+    """Only the index has two replicas on the lost nodes."""
+    written = await site.put(range(20))
+    (before,) = site.partitions()
+    await site.lose("node-a2", "c")
+    await site.recover()
+    assert site.fates() == {(INDEX, Fate.REBUILT)}
+    assert site.partitions()[0].membership_version < before.membership_version + 10
+    assert await site.scan() == sorted(written)
+    await site.check()
+
+
+async def a_survivor_is_silent(site):
+    await site.put(range(20))
+    await site.lose("b", "c")
+    await site.order_recovery()
+    await site.stop("node-a")
+    assert await until(lambda: "node-a " in "".join(last_recovery(site.topology).waiting))
+    await asyncio.sleep(10)
+    await site.start_survivors()
+    await site.has_recovered()
+    await site.check()
+
+
+@pytest.mark.parametrize(
+    "story", [only_the_index_lags, one_child_survives, a_majority_is_left_alone, a_survivor_is_silent]
+)
+def test_with_two_nodes_in_the_zone(story):
+    tell(story, zones=(2, 1, 1))
+
+
+def isolate(site):
+    for other in site.cluster.members:
+        if other.name not in ("node-a", "router-1"):
+            site.cluster.network.cut("node-a", other.name)
+
+
+async def its_last_entries_were_replaced(site):
+    """The survivor led, and logged writes at positions where the next leader has had others."""
+    await site.put(range(5))
+    isolate(site)
+    for id_ in range(100, 110):
+        site.cluster.start_work(site.client.call_once("PutItem", site.next_put(id_)))
+        await asyncio.sleep(0.01)
+    await site.stop("a")
+    await site.cluster.routers[0].crash()
+    site.cluster.network.mend()
+    site.cluster.routers[0].start()
+    for id_ in range(20):
+        await site.put([id_])
+    await site.consume()
+    await site.lose("b", "c")
+    await site.recover()
+    appeared = {each for each in await site.scan() if len(each[0]) == 3}
+    await site.check()
+    assert len(appeared) == 10
+    assert appeared <= site.consumers[TABLE].seen, "the consumer skips writes that the recovery has committed"
+
+
+async def it_sealed_at_another_cut(site):
+    """The survivor's seal never committed, and the others split elsewhere under the same ids."""
+    written = await site.put(range(20))
+    (parent,) = site.partitions()
+    seal = Sealing.seal
+
+    async def seal_alone(*arguments):
+        isolate(site)
+        await seal(*arguments)
+
+    with patch.object(Sealing, "seal", seal_alone):
+        await site.order_split(parent)
+        assert await until(lambda: site.nodes("a")[0].node.hosted(parent.id).splitting.held is not None)
+    await asyncio.sleep(0.1)
+    await site.stop("a")
+    site.cluster.network.mend()
+    other_cut = b"\x01" * 16
+    with patch.object(SplitCoordinator, "_choose_cut", AsyncMock(return_value=other_cut)):
+        assert await until(lambda: site.partitions()[0].high == other_cut)
+    await site.lose("b", "c")
+    await site.recover()
+    left, _ = site.partitions()
+    assert left.high != other_cut
+    assert await site.scan() == sorted(written)
+    await site.check()
+
+
+async def only_the_router_knew_of_a_split(site):
+    old = await lag(site, "a")
+    (parent,) = site.partitions()
+    await site.order_split(parent)
+    await site.cluster.auto_admin.crash()
+    assert await until(lambda: site.nodes("b")[0].node.hosted(parent.id).partition.split)
+    await site.put(range(20, 60))
+    await site.lose("b", "c")
+    site.cluster.auto_admin.start()
+    with patch.object(SplitCoordinator, "_blocking_reason", return_value="No space."):
+        await site.recover()
+        assert await site.scan() == old
+        await site.check()
+
+
+async def a_transaction_is_prepared(site):
+    await site.split(site.partitions()[0])
+    puts = [{"Put": site.next_put(id_)} for id_ in range(10)]
+    await site.call("TransactWriteItems", "", TransactItems=puts)
+    puts = [{"Put": site.next_put(id_)} for id_ in range(10)]
+    with patch.object(PartitionMachine, "decide", _never_finishing(PartitionMachine.decide)):
+        await site.call("TransactWriteItems", "", TransactItems=puts)
+        assert await until(lambda: sum(len(each.partition.marks) for each in site.nodes("a")[0].hosted_all()) == 10)
+        await site.lose("b", "c")
+    await site.recover()
+    assert sum(loss.prepared for loss in last_recovery(site.topology).losses) == 10
+    await site.check(ids=())
+    assert {n for _, n in await site.scan()} == {int(put["Put"]["Item"]["n"]["N"]) for put in puts}
+
+
+def _never_finishing(decide):
+    def decide_others(machine, request, *arguments):
+        for finish in [request.finish] if request.HasField("finish") else request.commits.commits:
+            finish.attempt = bytes(16)
+        return decide(machine, request, *arguments)
+
+    return decide_others
+
+
+async def the_lost_nodes_were_only_cut_off(site):
+    old = await lag(site, "a")
+    await site.put(range(40))
+    for node in site.nodes("b", "c"):
+        site.lost[node], node.may_be_refused = node.node.identity.node, True
+        for other in ("node-a", "auto-admin", "router-1"):
+            site.cluster.network.cut(node.name, other)
+    await site.recover()
+    site.cluster.network.mend()
+    await site.return_lost()
+    assert await site.scan() == old
+
+
+async def disaster_strikes_twice(site):
+    await a_survivor_lags(misses_writes, False, site)
+    await site.stop("c")
+    await site.put(range(40))
+    await site.consume()
+    await site.lose("a", "b")
+    await site.order_recovery()
+    await site.has_recovered(2)
+    await site.check()
+
+
+async def the_operator_forces_only_one_table(site):
+    await site.create("awaited")
+    old = await lag(site, "a")
+    written = await site.put(range(5), "awaited")
+    await site.split(site.partitions()[0])
+    await site.stop("b", "c")
+    await site.force_offline(site.nodes("a")[0], only={site.partitions()[0].parent})
+    site.nodes("a")[0].start()
+    await site.has_recovered()
+    assert await site.scan() == old
+    assert not last_recovery(site.topology).lost, "nodes are given up without an order"
+    await site.becomes_whole()
+    assert await site.scan("awaited") == sorted(written)
+    await site.check()
+
+
+@pytest.mark.parametrize(
+    "story",
+    [
+        its_last_entries_were_replaced,
+        it_sealed_at_another_cut,
+        only_the_router_knew_of_a_split,
+        a_transaction_is_prepared,
+        the_lost_nodes_were_only_cut_off,
+        disaster_strikes_twice,
+        the_operator_forces_only_one_table,
+    ],
+)
+def test_with_one_surviving_node(story):
+    tell(story)

@@ -20,6 +20,8 @@ from trizone.cluster.key_range import Split
 
 AHEAD: Final = 1_000
 """Added to a survivor's epoch and versions, to exceed those of the lost replicas."""
+STREAM_JUMP: Final = 10**13
+"""Streams show later positions higher by a multiple of this: more than 30 years of 10,000 entries a second."""
 LAST: Final = "last"
 
 
@@ -99,6 +101,11 @@ LOST: Final = RecordKind("lost", int)
 def last_recovery(topology: Topology) -> ClusterRecovery | None:
     """Return the running recovery, or else the last one."""
     return RECOVERIES.get(topology.records, LAST)
+
+
+def leaves_one_zone(topology: Topology) -> bool:
+    """Return whether a recovery has left the nodes of only one zone."""
+    return last_recovery(topology) is not None and len({node.zone for node in topology.nodes.values()}) == 1
 
 
 def force_order(topology: Topology, partition: int) -> ForceOrder | None:
