@@ -70,7 +70,7 @@ class RecoveryOrders:
     def _choose(self, remnants: Remnants, partition: Partition) -> None:
         """Order the partition's best replica to be forced, or an empty one."""
         survivor = remnants.survivor(partition)
-        concerned = [partition] if survivor else remnants.partitions_of(partition.table)
+        concerned = [partition] if survivor else remnants.ever_of(partition.table)
         if survivor not in remnants.forced_offline(partition) and self.awaits_nodes(remnants, concerned):
             return
         ancestor = remnants.ancestor(partition)
@@ -78,6 +78,10 @@ class RecoveryOrders:
             self._order(remnants, partition, survivor.report.replica)
         elif (heir := remnants.heir(partition)) is not None:
             self._order(remnants, partition, heir.replica)
+        elif (retired := remnants.retired_ancestor(partition)) is not None:
+            for each in remnants.inside(retired):
+                self._drop(each)
+            self._choose(remnants, replace(retired, state=PartitionState.ACTIVE, children=()))
         elif ancestor is not None and not ancestor.report.split.sealed_at:
             self._wait(partition, f"a replica of partition {ancestor.report.partition} to catch up with its split")
         elif partition.is_sealed():
@@ -87,19 +91,22 @@ class RecoveryOrders:
             self._order_new(remnants, partition, nodes[partition.id % len(nodes)], self._take_id())
 
     def _order(self, remnants: Remnants, partition: Partition, replica: int) -> None:
-        """Order a replica to be forced. Remnants that the catalog has forgotten are listed, to be dropped later."""
+        """Order a replica to be forced. All remnants are listed, and the others are dropped once it leads."""
         found, forced = remnants.of(partition), remnants.forced_offline(partition)
         unlisted = [
             ReplicaPlace(each.report.replica, each.node, self._topology.nodes[each.node].zone, each.report.log_only)
             for each in found
             if partition.replica(each.report.replica) is None
         ]
+        dropping = tuple(order for order in partition.dropping if all(order.replica != it.replica for it in unlisted))
         version = _highest_version(partition, found)
         if [each.report.replica for each in forced] != [replica]:
             version += AHEAD
         # Each earlier recovery may have raised the epoch on the lost nodes alone.
         epoch = max((each.report.epoch for each in found), default=0) + AHEAD * self._number
-        self._partitions[partition.id] = replace(partition, replicas=(*partition.replicas, *unlisted))
+        self._partitions[partition.id] = replace(
+            partition, replicas=(*partition.replicas, *unlisted), dropping=dropping
+        )
         self._orders[str(partition.id)] = ForceOrder(replica, version, epoch, self._number, self._wall_ms)
         self.rewound.add(partition.table)
         if not any(each.report.split.sealed_at for each in found if each.report.replica == replica):

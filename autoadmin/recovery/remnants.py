@@ -12,7 +12,8 @@ from collections.abc import Iterable, Iterator, Mapping, Set
 from dataclasses import dataclass
 from functools import cached_property
 
-from trizone.cluster.catalog.recoveries import force_order, is_newly_forced
+from trizone.cluster.catalog.record_map import where
+from trizone.cluster.catalog.recoveries import AHEAD, force_order, is_newly_forced
 from trizone.cluster.catalog.topology import Partition, PartitionState, ReplicaPlace, Topology
 from trizone.cluster.replica_problems import ReplicaProblem
 from trizone.cluster.wire import node_pb2
@@ -82,6 +83,11 @@ class Remnants:
         sealed, active = self.topology.sealed_partitions_of, self.topology.partitions_of
         return [each for table in tables for each in (*sealed(table), *active(table))]
 
+    def ever_of(self, table: int) -> list[Partition]:
+        """Return the table's partitions, including the dropped ones of which a node may still have a replica."""
+        ordered = where(self.topology.partitions, Partition.has_drop_orders)
+        return [*self.partitions_of(table), *(each for each in ordered if each.table == table)]
+
     def index_partitions(self, table: Table) -> list[Partition]:
         """Return the partitions of the table's global and vector indexes."""
         return self.partitions_of(*(index.table for index in table.derived_indexes))
@@ -98,13 +104,58 @@ class Remnants:
             yield from self.descendants(child)
 
     def of(self, partition: Partition) -> list[Remnant]:
-        """Return the partition's remnants, except those that are about to be dropped."""
-        dropping = {order.replica for order in partition.dropping}
-        return [each for each in self._by_partition[partition.id] if each.report.replica not in dropping]
+        """Return the partition's remnants. One with a drop order counts only if its items are nowhere else."""
+        kept = self._kept(partition)
+        is_decided = force_order(self.topology, partition.id) is not None
+        if not partition.dropping or is_decided or any(each.has_items for each in kept):
+            return kept
+        return [
+            each for each in self._by_partition[partition.id] if each in kept or self._is_last_copy(partition, each)
+        ]
+
+    def _kept(self, partition: Partition) -> list[Remnant]:
+        """Return the remnants without a drop order, and those that ignore theirs because they were forced since."""
+        orders = {order.replica: order.membership_version for order in partition.dropping}
+        return [
+            each
+            for each in self._by_partition[partition.id]
+            if each.report.replica not in orders or each.membership.version > orders[each.report.replica] + AHEAD // 2
+        ]
+
+    def _is_last_copy(self, partition: Partition, remnant: Remnant) -> bool:
+        """Return whether its node keeps it despite the order (`storagenode/replicas/last_copies.py`)."""
+        if not remnant.survives or remnant.report.split.sealed_at:
+            return False
+        return any(
+            2 * sum(place.node in self.lost for place in each.wanted_voters) >= len(each.wanted_voters)
+            for each in self.topology.partitions_of(partition.table)
+            if each.low in partition.keys
+        )
+
+    def inside(self, ancestor: Partition) -> list[Partition]:
+        """Return the partitions in use that lie in the range of a dropped one."""
+        return [each for each in self.partitions_of(ancestor.table) if ancestor.keys.covers(each.low, each.high)]
+
+    def retired_ancestor(self, partition: Partition) -> Partition | None:
+        """Return an ancestor that was dropped after its split, if a replica of it is all that is left of its range."""
+        return next((each for each in self._revivable if partition in self.inside(each)), None)
+
+    @cached_property
+    def _revivable(self) -> list[Partition]:
+        return [
+            partition
+            for partition in where(self.topology.partitions, Partition.has_drop_orders)
+            if partition.state is PartitionState.DROPPED
+            and any(self._is_last_copy(partition, each) for each in self._by_partition[partition.id])
+            and all(self.needs_force(each) and not self.survivor(each) for each in self.inside(partition))
+        ]
 
     def silent_nodes(self, partitions: Iterable[Partition]) -> set[int]:
         """Return the nodes of these partitions that neither answer nor are lost."""
-        return {place.node for each in partitions for place in each.replicas}.difference(self.nodes, self.lost)
+        nodes: set[int] = set()
+        for partition in partitions:
+            nodes.update((place.node for place in partition.replicas), (order.node for order in partition.dropping))
+        return nodes.intersection(self.topology.nodes).difference(self.nodes, self.lost)
 
     def forced_offline(self, partition: Partition) -> list[Remnant]:
         """Return the remnants that `trizone node recover` has forced, until a recovery takes them over."""
@@ -128,7 +179,7 @@ class Remnants:
         """Judge by the newest log of a replica that could campaign, since the catalog only says what is wanted."""
         if not self.lost:
             return False
-        remnants = self.of(partition)
+        remnants = self._kept(partition)
         is_full = {place.replica: not place.log_only for place in partition.replicas if place.node not in self.lost}
         is_full.update((each.report.replica, not each.report.log_only) for each in remnants)
         able = [each for each in remnants if each.membership.voters and (each.survives or each.report.log_only)]
@@ -170,7 +221,7 @@ class Remnants:
 
     def ancestor(self, partition: Partition) -> Remnant | None:
         """Return the survivor of the nearest ancestor that still has items."""
-        if (parent := self.in_use(partition.parent)) is None:
+        if (parent := self.in_use(partition.parent) or self.retired_ancestor(partition)) is None:
             return None
         givers = [each for each in self.of(parent) if each.has_items]
         return max(givers, key=lambda each: each.log_end) if givers else self.ancestor(parent)

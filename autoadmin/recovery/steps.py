@@ -139,10 +139,13 @@ class _Step:
         waiting = list(dict.fromkeys((*orders.waiting, *self._backfills())))
         if len(waiting) > WAITING_MAX:
             waiting[WAITING_MAX:] = [f"{len(waiting) - WAITING_MAX:,} more are waiting."]
-        is_done = may_end and not (ordered or waiting or self._lost_indexes)
+        last_number = last.number if (last := last_recovery(self._catalog.topology)) else 0
+        is_idle = not (ordered or waiting or self._lost_indexes)
+        if is_idle and last_number != self._recovery.number:
+            return None  # the forced replica's node has fallen silent before anything began
         recovery = replace(
             self._recovery,
-            ended=self._now if is_done else 0.0,
+            ended=self._now if is_idle and may_end else 0.0,
             losses=tuple(self._losses.values()),
             waiting=tuple(waiting),
         )

@@ -40,6 +40,7 @@ from trizone.storagenode.log.node_log import RecoveredReplica
 from trizone.storagenode.replicas.context import ReplicaContext, ReplicaEvents
 from trizone.storagenode.replicas.health import WHOLE, Damage, Found, after_restart, step
 from trizone.storagenode.replicas.hosted import HostedReplica
+from trizone.storagenode.replicas.last_copies import LastCopies
 from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.replicas.orders import (
     InitialState,
@@ -113,6 +114,7 @@ class Replicas:
         self._hosted, self._changing = parts.replicas.open, parts.replicas.changing
         self._topology = parts.topology
         self._before_drop = before_drop
+        self._last_copies = LastCopies(parts, self.follow_again)
         self._opening = TurnLimit(OPENS_PER_TURN)
         self._starter = StoreStarter(parts.stores, parts.folder, parts.space, restorable_bytes)
         self.young = YoungStores(context.clock, context.space)
@@ -210,7 +212,7 @@ class Replicas:
                 hosted.want_schema(table)
         if partition.id in self._changing:
             return
-        if hosted is not None and should_drop(hosted, partition, place):
+        if hosted is not None and should_drop(hosted, partition, place) and self._last_copies.may_go(hosted, partition):
             self._changing[partition.id] = hosted.replica.replica
             self._context.tasks.essential(self._drop(hosted))
         elif hosted is None and place is not None and self._is_to_open(partition, place):

@@ -48,6 +48,7 @@ def run_disaster(seed, plan):
             tell(
                 run.story,
                 seed,
+                skewed=random.random() < 0.5,
                 encrypted=plan.encrypted,
                 folder=None if plan.in_memory else Path(folder),
                 zones=plan.zones,
@@ -100,7 +101,7 @@ class _Run:
                     site.cluster.network.cut(node.name, other.name)
             await asyncio.sleep(0.3)
         comes_back = random.random() < 0.5
-        if not comes_back and self.plan.zones == (1, 1, 1):  # otherwise it may rightly give up replicas
+        if not comes_back:  # otherwise it may rightly give up replicas
             site.note_items(site.nodes(away))
         await site.stop(away, power_lost=random.random() < 0.3)
         site.cluster.network.mend()

@@ -16,7 +16,7 @@ from tests.simulation.harness.cluster import SimulatedCluster
 from tests.simulation.harness.noticed import noticed_errors
 from tests.simulation.harness.shape import Shape
 from tests.simulation.harness.splitting_table import ATTRIBUTES, INDEX, STREAM
-from tests.support.simulated.machine import true_time
+from tests.support.simulated.machine import SimulatedClock, true_time
 from tests.support.simulated.virtual_loop import run_virtual
 from tests.support.waiting import until
 from trizone.autoadmin.recovery.beginning import with_recovery
@@ -238,12 +238,14 @@ def _version(item):
     return item["id"]["S"], int(item["n"]["N"])
 
 
-def tell(story, seed=1, *, encrypted=False, folder=None, **shape):
+def tell(story, seed=1, *, skewed=False, encrypted=False, folder=None, **shape):
     """Run `story` on a cluster that has the table `TABLE`. Stores are in memory, or in `folder`."""
 
     async def whole():
         cluster = SimulatedCluster(seed, folder, routers=1, shape=Shape(**{"partitions": 1} | shape))
         cluster.keys.configured = encrypted
+        for member in () if skewed else cluster.members:  # two zones with different clocks close no shard
+            member.clock = SimulatedClock()
         site = DisasterSite(cluster)
         try:
             await site.begin()

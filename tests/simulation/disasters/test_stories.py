@@ -7,13 +7,22 @@ from unittest.mock import AsyncMock, patch
 import pytest
 
 from tests.simulation.disasters.site import TABLE, tell
+from tests.support.mutants.patches import edited, replaced
+from tests.support.mutants.registry import Mutants
+from tests.support.mutants.suites import MutantTests
 from tests.support.waiting import until
 from trizone.autoadmin.catalog.actions import AddReplica
 from trizone.autoadmin.catalog.membership import with_steps
+from trizone.autoadmin.recovery import orders, presumption
 from trizone.cluster.catalog.recoveries import Fate, last_recovery
-from trizone.cluster.catalog.topology import MembershipChange
+from trizone.cluster.catalog.topology import MembershipChange, PartitionState
+from trizone.cluster.requests.partition_map import PartitionMap
+from trizone.storagenode.control.forcing import Forcing
+from trizone.storagenode.replicas.last_copies import LastCopies
 from trizone.storagenode.splits.coordinator import SplitCoordinator
 from trizone.storagenode.splits.sealing import Sealing
+from trizone.storagenode.state.applying import WriteBatchBuilder
+from trizone.storagenode.state.changes import stream_jumps
 from trizone.storagenode.state.partition import PartitionMachine
 
 pytestmark = pytest.mark.extended
@@ -22,7 +31,8 @@ INDEX = f"{TABLE}/by-group"
 
 
 async def misses_writes(site):
-    await site.put(range(10, 40))
+    for id_ in reversed(range(40)):
+        await site.put([id_])
     return {(TABLE, Fate.SURVIVOR), (INDEX, Fate.REBUILT)}
 
 
@@ -70,15 +80,21 @@ def test_all_that_follows_a_table_agrees_with_a_survivor_that(misses, offline):
     tell(partial(a_survivor_lags, misses, offline))
 
 
-async def only_the_index_lags(site):
-    (index,) = site.partitions(index=True)
-    (node,) = [node for node in site.nodes("a") if node.node.hosted(index.id)]
-    await lag(site, node.name)
-    await site.put(range(10, 40))
-    await site.lose("b", "c")
-    await site.recover()
-    assert len(await site.scan(IndexName="by-group")) == 40
-    await site.check()
+@pytest.mark.parametrize("index_lags", [False, True], ids=["table", "index"])
+def test_an_index_follows_its_table_from_another_survivor(index_lags):
+    async def story(site):
+        (lagging,) = site.partitions(index=index_lags)
+        (node,) = [node for node in site.nodes("a") if node.node.hosted(lagging.id)]
+        await lag(site, node.name)
+        await site.put(range(10, 40))
+        assert len(await site.scan(IndexName="by-group")) == 40
+        await asyncio.sleep(0.1)  # the third replica gets its entries later
+        await site.lose("b", "c")
+        await site.recover(offline=True)
+        assert len(await site.scan(IndexName="by-group")) == (40 if index_lags else 20)
+        await site.check()
+
+    tell(story, zones=(2, 1, 1))
 
 
 async def one_child_survives(site):
@@ -131,9 +147,7 @@ async def a_survivor_is_silent(site):
     await site.check()
 
 
-@pytest.mark.parametrize(
-    "story", [only_the_index_lags, one_child_survives, a_majority_is_left_alone, a_survivor_is_silent]
-)
+@pytest.mark.parametrize("story", [one_child_survives, a_majority_is_left_alone, a_survivor_is_silent])
 def test_with_two_nodes_in_the_zone(story):
     tell(story, zones=(2, 1, 1))
 
@@ -286,3 +300,108 @@ async def the_operator_forces_only_one_table(site):
 )
 def test_with_one_surviving_node(story):
     tell(story)
+
+
+async def its_replicas_were_replaced(splits, offline, site):
+    """Zone a was away for so long that the other two hold all three replicas, and it returns to drop orders."""
+    old = await lag(site, "a")
+    (first,) = site.partitions()
+    assert await until(lambda: site.topology.partition(first.id).dropping)
+    await site.put(range(40))
+    if splits:
+        await site.split(first)
+        assert await until(lambda: site.topology.partition(first.id).state is PartitionState.DROPPED, 60.0, 0.2)
+    await site.lose("b", "c")
+    await site.recover(offline=offline)
+    assert await site.scan() == old, "the last copy was dropped"
+    await site.check()
+
+
+REPLACING = {
+    "zones": (1, 2, 1),
+    "replace_after": 3.0,
+    "settings": {"log_keep_seconds": 0.5, "stream_retention": 1.0, "log_segment_bytes": 1 << 18},
+}
+
+
+@pytest.mark.parametrize("offline", [False, True], ids=["cluster", "node"])
+@pytest.mark.parametrize("splits", [False, True], ids=["moved", "moved and split"])
+def test_a_replaced_replica_stays_while_it_may_be_the_last(splits, offline):
+    tell(partial(its_replicas_were_replaced, splits, offline), **REPLACING)
+
+
+async def a_missed_stream_has_rolled_over(site):
+    await site.stop("a")
+    await site.create("new")
+    await site.put(range(5), "new")
+    assert await until(lambda: _has_finished_a_shard(site.consumers["new"]), step=1.0)
+    await site.lose("b", "c")
+    site.nodes("a")[0].configure(stream_shard_seconds=3600.0)
+    await site.recover()
+    await site.check()
+
+
+async def _has_finished_a_shard(consumer):
+    await consumer.drain(5)
+    return consumer._ended
+
+
+ROLLING = {"settings": {"stream_shard_seconds": 2.0, "log_segment_bytes": 1 << 18}}
+
+
+def test_no_write_goes_to_a_shard_that_a_consumer_has_finished():
+    tell(a_missed_stream_has_rolled_over, **ROLLING)
+
+
+# --- mutants ---
+
+MUTANTS = Mutants(lambda seed, telling: telling(seed=seed), seeds=range(1, 3))
+LAGGING = partial(tell, partial(a_survivor_lags, misses_writes, False))
+NUMBERS = "used twice|do not rise|skips|Invalid SequenceNumber"
+MUTANTS.add("use positions again", LAGGING, NUMBERS, replaced(stream_jumps, "add_jump", lambda *_: None))
+MUTANTS.add(
+    "jump only after the whole log",
+    partial(tell, its_last_entries_were_replaced),
+    NUMBERS,
+    edited(Forcing, "_advance", "replica.commit", "replica.last_position"),
+)
+MUTANTS.add(
+    "leave the shards open",
+    partial(tell, partial(a_survivor_lags, misses_two_splits, False)),
+    "skips",
+    replaced(stream_jumps, "close_shards", lambda *_: None),
+)
+MUTANTS.add(
+    "leave the shard of a missed stream open",
+    partial(tell, a_missed_stream_has_rolled_over, **ROLLING),
+    "skips",
+    replaced(WriteBatchBuilder, "_close_missed_shards", lambda *_: None),
+)
+MUTANTS.add(
+    "undo a split although a child survives",
+    partial(tell, one_child_survives, zones=(2, 1, 1)),
+    "left.keys",
+    replaced(orders, "_lives_apart", lambda *_: False),
+)
+MUTANTS.add(
+    "route by a lost split",
+    partial(tell, only_the_router_knew_of_a_split),
+    "does not serve",
+    replaced(PartitionMap, "_was_forced", lambda *_: False),
+)
+MUTANTS.add(
+    "drop the last copy",
+    partial(tell, partial(its_replicas_were_replaced, False, False), **REPLACING),
+    "the last copy was dropped",
+    replaced(LastCopies, "may_go", lambda *_: True),
+)
+MUTANTS.add(
+    "presume more than the operator has said",
+    partial(tell, the_operator_forces_only_one_table),
+    "given up without an order",
+    replaced(presumption, "_is_decided", lambda *_: True),
+)
+
+
+class TestMutants(MutantTests):
+    mutants = MUTANTS

@@ -1,0 +1,75 @@
+"""Keeps a replica that has a drop order for as long as the replicas that replaced it may all be lost.
+
+A node that was away returns to such orders. If the other zones are gone by then, its old replicas are all that a
+recovery can continue from.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable, Iterable
+from contextlib import suppress
+from typing import Final
+
+from trizone.cluster.catalog.topology import Partition, PartitionState, Topology
+from trizone.cluster.features import Feature
+from trizone.cluster.net.envelope import Envelope
+from trizone.cluster.net.transport import TransportError
+from trizone.cluster.wire import node_pb2
+from trizone.replication.lease import NEVER
+from trizone.storagenode.replicas.hosted import HostedReplica
+from trizone.storagenode.replicas.node_parts import NodeParts
+
+ASK_INTERVAL_S: Final = 2.0
+"""How often a node is asked, how long it may take, and how long its answer counts."""
+
+
+class LastCopies:
+    """Asks whether the successors' nodes run. `follow_again` is called with the partitions whose drop has waited."""
+
+    def __init__(self, parts: NodeParts, follow_again: Callable[[Iterable[int]], None]) -> None:
+        self._parts = parts
+        self._follow_again = follow_again
+        self._answered_at: dict[int, float] = {}  # by node
+        self._waiting: dict[int, set[int]] = {}  # the partitions, by the node that is being asked
+
+    def may_go(self, hosted: HostedReplica, record: Partition) -> bool:
+        """Return whether most nodes of each successor have just answered. Otherwise ask them."""
+        topology = self._parts.topology()
+        if record.table not in topology.tables:
+            return True
+        has_no_items = hosted.replica.log_only or not hosted.replica.last_position or hosted.partition.split is not None
+        if has_no_items or topology.required_level < Feature.RECOVERIES:
+            return True
+        for successor in _successors(topology, record):
+            silent = [place.node for place in successor.wanted_voters if not self._has_answered(place.node)]
+            if 2 * len(silent) >= len(successor.wanted_voters):
+                for node in silent:
+                    if node not in self._waiting:
+                        self._parts.tasks.essential(self._ask(node))
+                    self._waiting.setdefault(node, set()).add(record.id)
+                return False
+        return True
+
+    def _has_answered(self, node: int) -> bool:
+        age = self._parts.clock.boottime() - self._answered_at.get(node, NEVER)
+        return node == self._parts.identity.node or age < ASK_INTERVAL_S
+
+    async def _ask(self, node: int) -> None:
+        topology = self._parts.topology()
+        request = node_pb2.CatalogRequest(cluster_id=topology.cluster_id, epoch=topology.epoch + 1)  # wants no records
+        if (place := topology.node(node)) is not None:
+            with suppress(TransportError):
+                message = request.SerializeToString()
+                await self._parts.transport.call(place.address, "Node/Catalog", message, ASK_INTERVAL_S, Envelope(node))
+                self._answered_at[node] = self._parts.clock.boottime()
+        if not self._has_answered(node):
+            await asyncio.sleep(ASK_INTERVAL_S)
+        self._follow_again(sorted(self._waiting.pop(node)))
+
+
+def _successors(topology: Topology, record: Partition) -> list[Partition]:
+    """Return the active partitions that own the record's keys."""
+    if record.state is PartitionState.ACTIVE:
+        return [record]
+    return [each for each in topology.partitions_of(record.table) if each.low in record.keys]
