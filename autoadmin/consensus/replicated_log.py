@@ -173,6 +173,8 @@ class ReplicatedLog:
         """The entry at `position` was applied, and was this change of the catalog, if any."""
         self._applied = position
         if change is not None:
+            if not change.update.from_version:  # a checkpoint would keep earlier records that a whole catalog lacks
+                self._unsaved.clear()
             self._unsaved.append((position, change))
 
     def after_flush(self, callback: Callable[[bool], None]) -> None:

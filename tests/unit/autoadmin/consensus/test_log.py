@@ -10,7 +10,7 @@ import pytest
 
 from tests.support.samples.autoadmin import CLUSTER
 from tests.support.waiting import eventually_async
-from trizone.autoadmin.catalog.changes import Catalog, CatalogChange, Counters, first_change, with_node
+from trizone.autoadmin.catalog.changes import Catalog, CatalogChange, Counters, adopted, first_change, with_node
 from trizone.autoadmin.consensus.records import MemberRecord, StateWrite, StoredState
 from trizone.autoadmin.consensus.replicated_log import KEPT_ENTRIES, SAVE_ENTRIES, ReplicatedLog
 from trizone.autoadmin.consensus.state import LmdbState, MemoryState
@@ -208,3 +208,13 @@ async def test_it_goes_on_from_a_real_disk(tmp_path: Path) -> None:
         await log.write()
         state.close()
     executor.close()
+
+
+async def test_a_checkpoint_keeps_no_record_from_before_a_whole_catalog(running: Running) -> None:
+    changes = history(SAVE_ENTRIES)
+    changes.append(adopted(Topology().with_update(changes[0].update).with_update(changes[1].update)))
+    running.log.append(entries(1, len(changes)))
+    for position, change in enumerate(changes, 1):
+        running.log.applied(position, change)
+    assert await running.log.flushed()
+    assert list(running.state.load().catalog.topology.nodes) == [1]
