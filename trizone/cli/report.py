@@ -32,6 +32,7 @@ WORST_FIRST = ("no majority", "no leader", "degraded", "rebuilding", "ok")
 HASH_DIGITS = 8
 PARTITIONS_NAMED = 5
 _OPTIONAL_JSON_FIELDS = (
+    "recovery",
     "problems",
     "impaired",
     "slow_nodes",

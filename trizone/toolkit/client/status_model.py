@@ -28,6 +28,7 @@ from trizone.dynamo.table import decode_table
 from trizone.toolkit.client.clock_status import ClockProblem, clock_problems
 from trizone.toolkit.client.link_status import TroubledLink, links_in_trouble
 from trizone.toolkit.client.node_warnings import node_warnings
+from trizone.toolkit.client.recovery_status import RecoveryStatus, describe_recovery, recovery_status
 from trizone.toolkit.client.sickness_status import (
     REFUSED_REMEDY,
     BrokenLink,
@@ -200,6 +201,7 @@ class Status:
     node_warnings: tuple[str, ...] = ()
     """Duplicate names, wrong regions and misspelled zones."""
     region_links: tuple[TroubledLink, ...] = ()
+    recovery: RecoveryStatus | None = None
 
 
 def status_of(endpoint: str, survey: Survey, launched: Sequence[ProcessRecord] = ()) -> Status:
@@ -239,6 +241,7 @@ def status_of(endpoint: str, survey: Survey, launched: Sequence[ProcessRecord] =
         survivors=dict(_survivors(catalog, replicas)),
         archive=next(_archives(members.values()), None),
         own_addresses=tuple(each.address for each in _routers(members.values())),
+        recovery=recovery_status(records, {node.node: node.name for node in catalog.nodes}),
         jobs=JOBS.all(records),
         fork=(HISTORIES.get(records, OWN_HISTORY) or CatalogHistory()).fork,
         problems=tuple(_problems(reports.values(), members.values(), silent)),
@@ -282,7 +285,8 @@ def _replay_progress(replicas: Iterable[node_pb2.ReplicaReport]) -> str:
 
 
 def status_findings(status: Status) -> Iterator[str]:
-    """Yield what adoption waits for, and the first refusals, warnings about nodes and links in trouble."""
+    """Yield what recovery and adoption wait for, and the first refusals, warnings about nodes and links in trouble."""
+    yield from describe_recovery(status.recovery, lacks_majority=bool(status.survivors))
     yield from status.catalog_problems
     for texts in (status.refusals, status.node_warnings, [link.explanation for link in status.region_links]):
         yield from texts[:FINDINGS_NAMED]

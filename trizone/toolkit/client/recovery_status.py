@@ -1,0 +1,36 @@
+"""What `trizone status` says about a forced recovery: that one runs, or that one may be needed. No I/O."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass
+
+from trizone.cluster.catalog.records import Records
+from trizone.cluster.catalog.recoveries import LAST, RECOVERIES
+
+
+@dataclass(frozen=True)
+class RecoveryStatus:
+    """A recovery that has not ended. `started` is in Unix seconds, and `waiting` says what it waits for."""
+
+    number: int
+    started: float
+    lost_nodes: tuple[str, ...]
+    waiting: tuple[str, ...]
+
+
+def recovery_status(records: Records, node_names: Mapping[int, str]) -> RecoveryStatus | None:
+    """Return the catalog's running recovery, if it has one."""
+    last = RECOVERIES.get(records, LAST)
+    if last is None or last.ended:
+        return None
+    lost = tuple(sorted(node_names.get(node, str(node)) for node in last.lost))
+    return RecoveryStatus(last.number, last.started, lost, last.waiting)
+
+
+def describe_recovery(recovery: RecoveryStatus | None, *, lacks_majority: bool) -> Iterator[str]:
+    """Yield the progress of the recovery or, without one, the remedy for partitions that lack a majority."""
+    if recovery is not None:
+        yield " ".join((f"Recovery {recovery.number} is running.", *recovery.waiting))
+    elif lacks_majority:
+        yield "Start the missing nodes. If they are lost for good, `trizone cluster recover NODE ...` shows a plan."
