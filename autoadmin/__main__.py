@@ -9,11 +9,13 @@ from contextlib import closing
 
 from trizone.autoadmin.consensus.state import LmdbState, StateError
 from trizone.autoadmin.fault_controller import FaultController
+from trizone.autoadmin.identity_guard import MemberGivenUpError
 from trizone.autoadmin.launcher_client import LauncherClient
 from trizone.autoadmin.metrics import AutoAdminMetrics, FaultMetrics
 from trizone.autoadmin.service import AutoAdmin
 from trizone.cluster.clients.roll_call import report_failure
 from trizone.cluster.faults.agent import FaultAgent
+from trizone.cluster.identity.set_aside import finish_setting_aside, set_aside
 from trizone.cluster.monitoring.clock_metrics import ClockMetrics
 from trizone.cluster.monitoring.status_server import StatusServer
 from trizone.cluster.monitoring.telemetry import process_registry
@@ -25,6 +27,7 @@ from trizone.cluster.runtime.clock import SystemClock
 from trizone.cluster.runtime.ephemeral import DurabilityError, claim_folder
 from trizone.cluster.runtime.executor import InlineExecutor, ThreadExecutor
 from trizone.cluster.runtime.lmdb_build import require_bundled_lmdb
+from trizone.cluster.runtime.local_disk import LocalDisk
 from trizone.cluster.security.access import AUTO_ADMIN
 from trizone.cluster.settings import AutoAdminSettings
 from trizone.cluster.system.watchdog import watchdog
@@ -42,8 +45,11 @@ async def serve(settings: AutoAdminSettings, stop: asyncio.Event) -> None:
     try:
         # An ephemeral cluster skips fsync. This checks that the folder's data was written in a compatible mode.
         claim_folder(settings.data, "state", ephemeral=settings.ephemeral)
+        finish_setting_aside(LocalDisk(), settings.data)
         with closing(LmdbState(settings.data, syncs=not settings.ephemeral)) as store:
             await _serve_from(store, settings, transport, clock, stop)
+    except MemberGivenUpError as error:
+        raise StartError(f"A recovery has given this auto-admin up as lost. {_give_up(settings.data)}") from error
     except (StateError, DurabilityError) as error:
         # Tell the other auto-admin processes why this one stops, so that `trizone status` can show it.
         report = node_pb2.RollCall(cluster_id=settings.cluster_id, others=settings.others, failure=str(error))
@@ -51,6 +57,15 @@ async def serve(settings: AutoAdminSettings, stop: asyncio.Event) -> None:
         raise StartError(str(error)) from error
     finally:
         await transport.close()
+
+
+def _give_up(directory: str) -> str:
+    """Set the state aside, and say where it is."""
+    try:
+        folder = set_aside(LocalDisk(), directory)
+    except OSError as error:
+        return f"Its state cannot be set aside ({error.strerror}): move the content of {directory} away."
+    return f"Its state is now in {folder}, and stays there. At its next start it joins as a new member."
 
 
 async def _serve_from(

@@ -16,7 +16,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Collection, Iterator
 from contextlib import contextmanager
 
 from google.protobuf.message import DecodeError
@@ -25,7 +25,7 @@ from trizone.autoadmin.catalog import histories
 from trizone.autoadmin.catalog.changes import Catalog, CatalogChange
 from trizone.autoadmin.catalog.histories import Winner
 from trizone.autoadmin.consensus.member import LeadershipLost, NotLeader
-from trizone.autoadmin.executor import Control
+from trizone.autoadmin.executor import Control, Make
 from trizone.cluster.catalog.convert import update_from_wire
 from trizone.cluster.catalog.topology import Topology, UpdateRefused
 from trizone.cluster.net.envelope import Envelope
@@ -74,8 +74,7 @@ class Adoption:
 
     def heard(self, report: node_pb2.Report) -> None:
         """Note which copy a node holds."""
-        history = report.history if report.HasField("history") else None
-        if not self.is_foreign(report) and histories.lacks(self._control.topology, history, report.branch, _at(report)):
+        if not self.is_foreign(report) and is_lacked(self._control.topology, report):
             self._rivals[report.node.node] = report
         else:
             self.lost(report.node.node)
@@ -104,7 +103,7 @@ class Adoption:
         found = []
         if left_out := [self._rivals[node].node.name for node in self._conflicts & self._rivals.keys()]:
             found.append(
-                f"The catalog on {_listed(left_out)} has changes that auto-admin's lacks, and the reverse. Such a node "
+                f"The catalog on {listed(left_out)} has changes that auto-admin's lacks, and the reverse. Such a node "
                 "keeps its copy, and learns of no new table. Choose the copy of any node with "
                 "`trizone node adopt NODE --unsafe`, which gives up the other's changes."
             )
@@ -114,11 +113,11 @@ class Adoption:
                 holder = copy.nodes[node].name if node in copy.nodes else node
                 found.append(
                     "Auto-admin has lost its catalog, and adopts the newest copy once all storage nodes of two zones "
-                    f"have answered. It waits for {_listed([place.name for place in missing])}. If their disks are "
+                    f"have answered. It waits for {listed([place.name for place in missing])}. If their disks are "
                     f"lost, run `trizone node adopt {holder} --unsafe`, which gives up what only they knew."
                 )
         elif self.needed:
-            names = _listed([report.node.name for report in self._rivals.values()])
+            names = listed([report.node.name for report in self._rivals.values()])
             found.append(f"Auto-admin has lost its catalog, and waits until it can fetch the copy on {names}.")
         return found
 
@@ -182,7 +181,7 @@ class Adoption:
             reports = {node: seen.report for node, seen in self._control.view.nodes.items()} | self._rivals
             named = [node for node, report in reports.items() if name in (report.node.name, str(node))]
             if len(named) != 1:
-                known = _listed([f"{report.node.name} (id {node})" for node, report in reports.items()])
+                known = listed([f"{report.node.name} (id {node})" for node, report in reports.items()])
                 raise validation(f"{name!r} does not name exactly one running node. Start it, or choose from {known}.")
             own = self._control.topology
             chosen = self._copies.get(named[0]) if named[0] in self._rivals else own
@@ -201,26 +200,14 @@ class Adoption:
         tried: set[int] = set()
         while wanted := [each.node for node, each in self._rivals.items() if node not in tried and self._lacks(node)]:
             tried.update(place.node for place in wanted)  # others may report meanwhile
-            for place, copy in zip(wanted, await asyncio.gather(*map(self._fetch, wanted)), strict=True):
+            fetches = (fetch_copy(self._transport, self._control.topology.cluster_id, place) for place in wanted)
+            for place, copy in zip(wanted, await asyncio.gather(*fetches), strict=True):
                 if copy is not None and place.node in self._rivals:
                     self._copies[place.node] = copy
                     self._choose(place.node)
 
     def _lacks(self, node: int) -> bool:
         return node not in self._copies or self._copies[node].at < _at(self._rivals[node])
-
-    async def _fetch(self, place: common_pb2.NodeRecord) -> Topology | None:
-        cluster_id = self._control.topology.cluster_id
-        request = node_pb2.CatalogRequest(cluster_id=cluster_id).SerializeToString()
-        try:
-            answer = await self._transport.call(
-                place.address, "Node/Catalog", request, CALL_TIMEOUT_S, Envelope(place.node)
-            )
-            update = update_from_wire(common_pb2.CatalogUpdate.FromString(answer))
-            return Topology(cluster_id).with_update(update)
-        except (TransportError, DecodeError, UpdateRefused, ValueError) as error:
-            _log.warning("the copy of the catalog at %s could not be had: %s", place.address, error)
-            return None
 
     def _choose(self, node: int) -> Winner:
         """Choose between the catalog and a node's copy. If that fails, leave the node out."""
@@ -274,6 +261,14 @@ class Adoption:
             chosen = choose(catalog.topology)
             return None if chosen is None else histories.replaced_by(catalog, *chosen, self._control.run_id)
 
+        await self._commit(make)
+
+    async def take_over(self, make: Make) -> None:
+        """Commit the whole catalog with which a recovery continues, without waiting for any node."""
+        async with self._turn:
+            await self._commit(make)
+
+    async def _commit(self, make: Make) -> None:
         epoch = self._control.topology.epoch
         topology = await self._control.change(make)
         if topology.epoch != epoch:
@@ -287,10 +282,28 @@ class Adoption:
             self._control.announce()  # the former rivals get it now
 
 
+def is_lacked(own: Topology, report: node_pb2.Report) -> bool:
+    """Return whether the reporting node's copy of the catalog has changes that `own` lacks."""
+    return histories.lacks(own, report.history if report.HasField("history") else None, report.branch, _at(report))
+
+
+async def fetch_copy(transport: Transport, cluster_id: str, place: common_pb2.NodeRecord) -> Topology | None:
+    """Return a node's copy of the catalog, or None if it sends none."""
+    request = node_pb2.CatalogRequest(cluster_id=cluster_id).SerializeToString()
+    try:
+        answer = await transport.call(place.address, "Node/Catalog", request, CALL_TIMEOUT_S, Envelope(place.node))
+        update = update_from_wire(common_pb2.CatalogUpdate.FromString(answer))
+        return Topology(cluster_id).with_update(update)
+    except (TransportError, DecodeError, UpdateRefused, ValueError) as error:
+        _log.warning("the copy of the catalog at %s could not be had: %s", place.address, error)
+        return None
+
+
 def _at(report: node_pb2.Report) -> tuple[int, int]:
     return report.catalog_epoch, report.catalog_version
 
 
-def _listed(names: list[str]) -> str:
+def listed(names: Collection[str]) -> str:
+    """Return the first names in order, and the number of the others."""
     more = f" and {len(names) - NAMED_MAX:,} more" if len(names) > NAMED_MAX else ""
     return ", ".join(sorted(names)[:NAMED_MAX]) + more

@@ -143,7 +143,7 @@ class Control:
                 self._check_newest()
                 raise
             if change is not None:
-                await member.propose(on_branch(self.topology, change, self.run_id))
+                await member.propose(on_branch(self.topology, change, self.run_id, member.group_members))
             else:
                 self._check_newest()
             return self.topology

@@ -26,8 +26,12 @@ from trizone.cluster.wire import admin_pb2
 PROBE_TIMEOUT_S: Final = 0.5
 
 
+class MemberGivenUpError(StateError):
+    """A recovery has given this member up. Its process sets the state aside, and exits."""
+
+
 class MemberGuard:
-    """Checks a member's callers, and stops the member if it is a clone. Create it once the member has loaded."""
+    """Checks a member's callers, and stops the member if it is a clone or lost. Create it once that has loaded."""
 
     def __init__(
         self, settings: AutoAdminSettings, transport: CheckedTransport, member: AdminMember, control: Control
@@ -40,6 +44,8 @@ class MemberGuard:
         self._probes: Questions[int] = Questions(clones.ANSWER_KEPT_S)
         self._reported: list[str] = []
         self._reported_until = 0.0
+        self.callers: dict[int, tuple[str, float]] = {}
+        """Each storage node's address, and when it last called. Nodes keep calling all members while none leads."""
         nodes = clones.Clones(transport, self._roll_call)
         self.handlers: dict[str, UnaryHandler] = {
             clones.ADMIN_METHOD: nodes.answer_claim,
@@ -49,7 +55,7 @@ class MemberGuard:
         control.begin_run(run)
         transport.describe(member=member.record.replica, run=run, auto_admins=(settings.listen, *settings.peers))
         transport.leader.heard(run, on_stream=True)
-        transport.checks = [nodes.check, self._check_member]
+        transport.checks = [nodes.check, self._check_member, self._note_caller]
         transport.on_refused = self._refused
         control.listen(self._check_fork)  # the saved catalog lags behind the log
         self._check_fork()
@@ -81,6 +87,10 @@ class MemberGuard:
         runs = admin_pb2.MemberRuns(own=self._roll_call.run, others=others, leads=self._control.serving)
         return runs.SerializeToString()
 
+    async def _note_caller(self, _method: str, sender: Introduction) -> None:
+        if sender.node and sender.address:
+            self.callers[sender.node] = sender.address, self._control.now()
+
     async def _check_member(self, method: str, sender: Introduction) -> None:
         """Refuse a new run of a member while its former run still answers at the address in the settings."""
         if method != MEMBER_METHOD or self._roll_call.knows(sender.member, sender.run):
@@ -108,5 +118,9 @@ class MemberGuard:
         return await self._probes.answer(address, ask)
 
     def _refused(self, _method: str, error: CallRefusedError) -> None:
-        if error.cause == RefusalCause.REPLACED or (error.cause == RefusalCause.CLONE and not self._roll_call.answered):
+        if error.cause == RefusalCause.LOST:
+            self._member.tasks.fail(MemberGivenUpError(str(error)))
+        elif error.cause == RefusalCause.REPLACED or (
+            error.cause == RefusalCause.CLONE and not self._roll_call.answered
+        ):
             self._member.tasks.fail(StateError(str(error)))

@@ -15,8 +15,10 @@ from trizone.autoadmin.adoption import Adoption
 from trizone.autoadmin.catalog.changes import Catalog, CatalogChange, with_levels
 from trizone.autoadmin.consensus.gathering import PRESENT_SECONDS
 from trizone.autoadmin.consensus.member import AdminMember, LeadershipLost, NotLeader
+from trizone.autoadmin.consensus.peers import Peer
 from trizone.autoadmin.executor import Control
 from trizone.autoadmin.level_reports import LevelReports
+from trizone.cluster.catalog.recoveries import last_recovery
 from trizone.cluster.features import Feature, too_old
 from trizone.cluster.net.transport import Stream, TransportError
 from trizone.cluster.wire import admin_pb2, common_pb2
@@ -113,11 +115,26 @@ class Levels:
         for node in self._control.topology.nodes.values():
             level = seen[node.id].report.supported_level if node.id in live else 0
             self._reports.add_process(f"storage node {node.name}", level, now)
-        for peer in self._member.peers:
-            level = peer.supported_level if self._member.clock.boottime() - peer.heard_at <= PRESENT_SECONDS else 0
-            self._reports.add_process(f"auto-admin {peer.address}", level, now)
+        present = self._present_peers()
+        for peer in present if self._are_silent_members_lost(present) else self._member.peers:
+            self._reports.add_process(f"auto-admin {peer.address}", peer.supported_level if peer in present else 0, now)
         for request in self.watchers.values():
             self.report(request)
+
+    def of_members_and_watchers(self) -> dict[str, int]:
+        """Return the levels of the other members that answer and of the watching processes, by name."""
+        members = {f"auto-admin {peer.address}": peer.supported_level for peer in self._present_peers()}
+        return members | {caller_name(request): request.supported_level for request in self.watchers.values()}
+
+    def _present_peers(self) -> list[Peer]:
+        now = self._member.clock.boottime()
+        return [peer for peer in self._member.peers if now - peer.heard_at <= PRESENT_SECONDS]
+
+    def _are_silent_members_lost(self, present: list[Peer]) -> bool:
+        """Return whether a recovery cannot wait for the silent members, or has left the group without them."""
+        recovery = last_recovery(self._control.topology)
+        answering = {self._member.record.replica, *(peer.replica for peer in present)}
+        return recovery is not None and (not recovery.ended or answering.issuperset(self._member.group_members))
 
 
 def caller_name(request: admin_pb2.WatchRequest) -> str:

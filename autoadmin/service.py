@@ -14,7 +14,7 @@ import logging
 import os
 from collections.abc import Callable, Collection
 from contextlib import suppress
-from functools import partial
+from functools import cached_property, partial
 
 from trizone.autoadmin.admission.policy import publish_policy
 from trizone.autoadmin.admission.service import Admission
@@ -27,6 +27,7 @@ from trizone.autoadmin.calls.rows import RowRelay
 from trizone.autoadmin.calls.tables import Tables
 from trizone.autoadmin.calls.users import Users
 from trizone.autoadmin.catalog.changes import Catalog, CatalogChange
+from trizone.autoadmin.catalog.histories import with_members
 from trizone.autoadmin.catalog.lazy_partitions import is_clearable, with_followers, without_any_table
 from trizone.autoadmin.catalog.zones import ZoneCorrections
 from trizone.autoadmin.catalog_watches import CatalogWatches
@@ -52,7 +53,7 @@ from trizone.autoadmin.plans.summary import Summary, summary
 from trizone.autoadmin.recovery import steps as recovery_steps
 from trizone.autoadmin.splits.service import SplitControl
 from trizone.autoadmin.table_keys import TableKeyControl
-from trizone.cluster.catalog.recoveries import leaves_one_zone
+from trizone.cluster.catalog.recoveries import leaves_one_zone, running_recovery
 from trizone.cluster.catalog.splits import SPLIT_METHOD
 from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.clients.archive import METHOD as ARCHIVE_METHOD
@@ -117,7 +118,7 @@ class AutoAdmin:
             transport,
             lambda: self.topology,
             process_name("auto-admin", settings.listen),
-            has_sole_voter=lambda: leaves_one_zone(self.topology) or self._control.view.has_sole_voter(),
+            has_sole_voter=self._may_have_one_zone,
         )
         self._gathering = Gathering(self._member, self._control)
         self._control.replicate_by(self._member)
@@ -142,8 +143,14 @@ class AutoAdmin:
         self._audit = OperatorAudit(lambda: self.topology, clock)
         self._periodic += [self._tables.drop_remains, lambda _: self._record_events(clock.wall())]
         with_zones = ZoneCorrections()
-        self._periodic.append(lambda catalog: with_zones(catalog) or with_namesakes(catalog, self._control.view))
         self._periodic.append(lambda catalog: self._recover(catalog, clock))
+        self._periodic.append(
+            lambda catalog: (
+                with_zones(catalog)
+                or with_namesakes(catalog, self._control.view)
+                or with_members(catalog, self._member.group_members)
+            )
+        )
         if lazy_partitions:
             self._tables.creates_lazy_partitions = True
             self._periodic.append(lambda catalog: with_followers(catalog, outgrown(self.topology, self._control.view)))
@@ -269,6 +276,11 @@ class AutoAdmin:
             return None
         return recovery_steps.with_recovery_step(catalog, self._control.situation(), clock.wall())
 
+    def _may_have_one_zone(self) -> bool:
+        """Return whether a recovery has made one zone enough, so that nothing may wait for a second zone's clock."""
+        topology = self.topology
+        return bool(running_recovery(topology)) or leaves_one_zone(topology) or self._control.view.has_sole_voter()
+
     def _record_events(self, wall: float) -> None:
         names = {id_: node.name for id_, node in self.topology.nodes.items()}
         self._events.observe(names, self.topology.partitions, self._control.view, self._control.now(), wall)
@@ -341,6 +353,7 @@ class AutoAdmin:
                 **{name: partial(self._changed, self._audit.around(name, each)) for name, each in of_leader.items()},
                 **self._identity.handlers,
                 "Admin/RollCall": self.node_attester.answer,
+                "Admin/Recover": self._audit.around("Admin/Recover", self._answer_recovery),
                 "Admin/Refresh": self._refresh,
                 "Admin/Status": self._status,
                 MEMBER_METHOD: self._gathering.answer,
@@ -382,6 +395,16 @@ class AutoAdmin:
         else:
             with suppress(TransportError):
                 await stream.send(self._elsewhere().SerializeToString())
+
+    async def _answer_recovery(self, message: bytes) -> bytes:
+        return await self._recovery_handler(message)
+
+    @cached_property
+    def _recovery_handler(self) -> UnaryHandler:
+        from trizone.autoadmin.recovery.calls import RecoveryCalls  # late, because most clusters never need it
+
+        parts = self._control, self._member, self._gathering, self._adoption, self._levels, self.archive, self._identity
+        return RecoveryCalls(*parts).answer
 
     async def _watch(self, stream: Stream) -> None:
         if not self._adoption.is_overdue:

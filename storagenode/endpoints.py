@@ -11,6 +11,7 @@ from collections.abc import Callable
 from functools import partial
 
 from trizone.cluster.catalog.encoder import CatalogEncoder, with_leader_run
+from trizone.cluster.features import SUPPORTED_LEVEL
 from trizone.cluster.identity.checked_transport import CheckedTransport
 from trizone.cluster.net.transport import Stream
 from trizone.cluster.timekeeping.keeper import TimeKeeper
@@ -72,6 +73,7 @@ class Endpoints:
         if request.cluster_id != self._settings.cluster_id:
             return b""
         report = self._reports.report()
+        report.supported_level = SUPPORTED_LEVEL
         report.clocks.extend(self._time_keeper.known_states())
         report.broken_links.extend(self.broken_links())
         report.refusals.extend(self._transport.refusals.shown())

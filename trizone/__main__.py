@@ -53,7 +53,7 @@ GROUPS = {
         "jobs": "show the progress of long tasks, such as splits",
         "partition": "split a table's partitions",
         "regions": "inspect, compare and detach global tables",
-        "cluster": "prepare, back up or restore a whole cluster",
+        "cluster": "prepare, back up, restore or recover a whole cluster",
         "archive": "check the archive of backups and recovery windows",
         "support-bundle": "collect a cluster's state in one file, without secrets or items",
     },

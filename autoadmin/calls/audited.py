@@ -71,6 +71,12 @@ def _node_change(request: admin_pb2.NodeRequest, _topology: Topology) -> AdminCh
     return AdminChange("ManageNodes", request.node, detail) if request.change else None  # 0 only lists the nodes
 
 
+def _recovery(request: admin_pb2.RecoveryRequest, _topology: Topology) -> AdminChange | None:
+    named = ",".join((*request.nodes, *(f"zone:{zone}" for zone in request.zones)))
+    detail = "auto-admin:taken-over" if request.takes_over else ""
+    return AdminChange("RecoverCluster", named, detail) if request.step == request.BEGIN else None
+
+
 class AuditedMethod(NamedTuple):
     """A method's message types. `change_of` describes a request by the catalog before it; None for a read."""
 
@@ -96,8 +102,9 @@ AUDITED: Final[Mapping[str, AuditedMethod]] = {
     "Admin/Rows": AuditedMethod(admin_pb2.RowsRequest, admin_pb2.RowsReply, _row_change),
     SPLIT_METHOD: AuditedMethod(admin_pb2.SplitRequest, admin_pb2.RecordReply, _split),
     "Admin/Nodes": AuditedMethod(admin_pb2.NodeRequest, admin_pb2.NodeReply, _node_change),
+    "Admin/Recover": AuditedMethod(admin_pb2.RecoveryRequest, admin_pb2.RecoveryReply, _recovery),
 }
-_ONLY_OF_OPERATORS: Final = ("Admin/PutUser", "Admin/DeleteUser", "Admin/Rows")
+_ONLY_OF_OPERATORS: Final = ("Admin/PutUser", "Admin/DeleteUser", "Admin/Rows", "Admin/Recover")
 """Methods that only operators call. They are audited even without a login, which older commands do not send."""
 
 
@@ -153,5 +160,5 @@ class OperatorAudit:
 
 
 def _outcome_of(reply: Any) -> str:
-    """Return `OK` or the type of the reply's error. A `NodeReply` has only the message."""
+    """Return `OK` or the type of the reply's error. Some replies have only the message."""
     return str(getattr(reply, "error_type", "")) or ("ValidationException" if reply.error_message else OK)

@@ -11,7 +11,7 @@ from enum import Enum, auto
 
 import msgspec
 
-from trizone.autoadmin.catalog.changes import Catalog, CatalogChange, Counters, adopted
+from trizone.autoadmin.catalog.changes import Catalog, CatalogChange, Counters, adopted, next_change
 from trizone.cluster.archive.records import ROOTS
 from trizone.cluster.catalog.history import HISTORIES, OWN_HISTORY, CatalogHistory, Ends, covers, merged, parting
 from trizone.cluster.catalog.records import CatalogRecord, each_record
@@ -29,18 +29,31 @@ class Winner(Enum):
     NEITHER = auto()
 
 
-def on_branch(before: Topology, change: CatalogChange, branch: int) -> CatalogChange:
-    """Return the change as a part of `branch`, a random id. The first table gives a new history its id."""
+def on_branch(before: Topology, change: CatalogChange, branch: int, members: tuple[int, ...] = ()) -> CatalogChange:
+    """Return the change as a part of `branch`, a random id, which these members of auto-admin write.
+
+    The first table gives a new history its id.
+    """
     update, history = change.update, before.history
-    if history.branch == branch or not update.from_version:
+    if (history.branch == branch and not _lacks_members(before, members)) or not update.from_version:
         return change
     if max(before.required_level, update.required_level) < Feature.IDENTITIES or not (history.id or update.tables):
         return change
     history = next((HISTORIES.value(each) for each in update.records if each.key == _KEY), history)
-    begun = CatalogHistory(
-        history.id or f"{branch:x}", history.fork, branch, merged(_branch_ends(before)), history.given_up
-    )
+    if _lacks_members(before, members):
+        history = msgspec.structs.replace(history, members=members)
+    ended = merged(_branch_ends(before))
+    begun = msgspec.structs.replace(history, id=history.id or f"{branch:x}", branch=branch, ended=ended)
     return with_history(change, begun)
+
+
+def with_members(catalog: Catalog, members: tuple[int, ...]) -> CatalogChange | None:
+    """Return an empty change if the history names other members of auto-admin, so that `on_branch` records these."""
+    return next_change(catalog) if catalog.topology.history.id and _lacks_members(catalog.topology, members) else None
+
+
+def _lacks_members(topology: Topology, members: tuple[int, ...]) -> bool:
+    return topology.history.members != members and topology.required_level >= Feature.RECOVERIES
 
 
 def with_history(change: CatalogChange, history: CatalogHistory) -> CatalogChange:
@@ -58,7 +71,7 @@ def lacks(own: Topology, history: str | None, branch: int, at: tuple[int, int]) 
         return bool(history) or (not own.is_founded and at > own.at)
     if branch == own.history.branch:
         return at > own.at
-    return not covers(_covered_ends(own), branch, at)
+    return at[0] >= own.history.recovered and not covers(_covered_ends(own), branch, at)
 
 
 def choose(own: Topology, copy: Topology) -> Winner:

@@ -9,21 +9,16 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from trizone.autoadmin.consensus.founding import MemberInfo
-from trizone.replication.membership import Membership
+from trizone.autoadmin.consensus.member_poll import MemberPoll
 
 
 def why_no_leader(own: MemberInfo, others: Mapping[str, MemberInfo | None]) -> str:
     """The cause and the remedy. `others` has the recent answer of each other member by address, or None."""
-    silent = ", ".join(address for address, answer in others.items() if answer is None)
-    if silent:
+    poll = MemberPoll(own, others)
+    if silent := ", ".join(poll.silent):
         need = "An election needs a majority of the voters" if own.group else "Founding a group needs all members"
         return f"no answer from {silent}. {need}: start them, or check `peers` and the network."
-    answers = [own, *filter(None, others.values())]
-    memberships = [Membership.decode(answer.membership) for answer in answers if answer.membership]
-    # The voters of the newest membership that any member knows.
-    voters = max(((each.version, each.voters) for each in memberships if each.voters), default=(0, ()))[1]
-    present = sum(answer.replica in voters for answer in answers)
-    if any(answer.group for answer in answers) and 2 * present <= len(voters):
+    if not poll.can_elect:
         return (
             "a majority of the members lost their state. Bring a lost disk back, or stop all members, move the folder "
             "`state` out of the data directory of every member, and start them again (see docs/running/operations.md)."

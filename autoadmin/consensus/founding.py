@@ -25,6 +25,9 @@ class MemberInfo:
     group: str
     epoch: int
     membership: bytes
+    last_epoch: int = 0
+    last_position: int = 0
+    """Where its log ends. Releases up to 0.5.0 do not say."""
 
 
 @dataclass(frozen=True)

@@ -13,21 +13,33 @@ from __future__ import annotations
 
 import asyncio
 import logging
+from contextlib import suppress
 
 import msgspec
 
-from trizone.autoadmin.catalog.changes import CatalogChange
+from trizone.autoadmin.catalog.changes import Catalog, CatalogChange
 from trizone.autoadmin.consensus.diagnosis import why_no_leader
 from trizone.autoadmin.consensus.founding import Join, MemberInfo, founding, join, next_change
-from trizone.autoadmin.consensus.member import CHECKS_PER_BEAT, FULL_RETRY_INTERVAL_S, AdminMember, Machine
+from trizone.autoadmin.consensus.member import CHECKS_PER_BEAT, FULL_RETRY_INTERVAL_S, AdminMember, Machine, NotLeader
+from trizone.autoadmin.consensus.member_poll import MemberPoll
 from trizone.autoadmin.consensus.peers import Peer
 from trizone.autoadmin.consensus.records import MemberRecord
 from trizone.autoadmin.consensus.state import StateError
-from trizone.autoadmin.consensus.wire import PARTITION, beat_from_wire, change_to_wire, message_of, put_answer
+from trizone.autoadmin.consensus.wire import (
+    PARTITION,
+    beat_from_wire,
+    change_to_wire,
+    decode_change,
+    encode_change,
+    message_of,
+    put_answer,
+)
+from trizone.cluster.catalog.recoveries import AHEAD
+from trizone.cluster.catalog.topology import UpdateRefused
 from trizone.cluster.features import SUPPORTED_LEVEL, check_level
 from trizone.cluster.ids import random_id
 from trizone.cluster.wire import admin_pb2, members_pb2, replication_pb2
-from trizone.replication.membership import UNKNOWN
+from trizone.replication.membership import UNKNOWN, Member
 from trizone.replication.messages import NORMAL, AppendReply, VoteReply, is_binding_vote
 from trizone.replication.node.pacing import Lateness
 from trizone.replication.replica import Replica
@@ -121,6 +133,8 @@ class Gathering:
         member = self._member
         while True:
             answers = await asyncio.gather(*(self._ask(peer) for peer in member.peers))
+            if member.core is not None:  # a recovery has founded one
+                return
             found = join(member.record.replica, answers, self._new_group())
             if found is not None:
                 member.log.identify(self._in_group(member.record, found))
@@ -133,7 +147,7 @@ class Gathering:
     async def _ask(self, peer: Peer) -> MemberInfo | None:
         if not await peer.ask() or not peer.replica:
             return None
-        return MemberInfo(peer.replica, peer.group, peer.epoch, peer.membership)
+        return _last_answer(peer)
 
     @property
     def follows(self) -> bool:
@@ -159,10 +173,46 @@ class Gathering:
                     logged, logged_at = cause, now
 
     def _identity(self) -> MemberInfo:
-        record, core = self._member.record, self._member.core
+        record, core, log = self._member.record, self._member.core, self._member.log
+        log_end = log.epoch_at(log.last_position), log.last_position
         if core is None:
-            return MemberInfo(record.replica, record.group, record.epoch, record.membership)
-        return MemberInfo(record.replica, record.group, core.epoch, core.membership.encode())
+            return MemberInfo(record.replica, record.group, record.epoch, record.membership, *log_end)
+        return MemberInfo(record.replica, record.group, core.epoch, core.membership.encode(), *log_end)
+
+    # --- after the loss of a majority ---
+
+    async def poll(self) -> MemberPoll:
+        """Ask all other members. One that has answered lately counts as running."""
+        peers = self._member.peers
+        await asyncio.gather(*(peer.ask() for peer in peers))
+        since = self._member.clock.boottime() - PRESENT_SECONDS
+        others = {peer.address: _last_answer(peer) if peer.heard_at >= since else None for peer in peers}
+        return MemberPoll(self._identity(), others)
+
+    def logged_catalog(self) -> Catalog:
+        """Return the catalog as of the log's end. Without a leader, a restarted member applies none of its log."""
+        catalog, core = self._machine.catalog, self._member.core
+        for entry in self._member.log.entries:
+            if core is not None and entry.position > core.applied and entry.kind == NORMAL:
+                change = decode_change(entry.payload)
+                with suppress(UpdateRefused):
+                    catalog = catalog.after(change)
+        return catalog
+
+    async def continue_alone(self, poll: MemberPoll, change: CatalogChange) -> None:
+        """Become the only voter, with `change` at the end of the log, in one write. Raises NotLeader and OSError."""
+        member, own = self._member, self._member.record.replica
+        if not member.record.group:
+            member.log.identify(self._in_group(member.record, Join(self._new_group(), founding([own]))))
+            member.open(restarted=False)
+        core = member.core
+        if core is None or core.lacks_state:
+            raise NotLeader
+        version, epoch = poll.membership.version + AHEAD, max(each.epoch for each in poll.answers) + AHEAD
+        payloads = [encode_change(change)]
+        member.perform(core.reconfiguration.force(Member(own, own), version, epoch, payloads, member.clock.boottime()))
+        if not await member.log.flushed():
+            raise OSError("its state cannot be written")
 
     # --- time ---
 
@@ -328,3 +378,7 @@ class Gathering:
             applied=core.applied,
             serving=core.may_write(),
         )
+
+
+def _last_answer(peer: Peer) -> MemberInfo:
+    return MemberInfo(peer.replica, peer.group, peer.epoch, peer.membership, *peer.log_end)

@@ -153,6 +153,11 @@ class AdminMember:
         leader = 0 if self.core is None else self.core.leader
         return next((peer.address for peer in self.peers if leader and peer.replica == leader), "")
 
+    @property
+    def group_members(self) -> tuple[int, ...]:
+        """The ids of the group's voters and learners."""
+        return () if self.core is None else tuple(each.replica for each in self.core.membership.members)
+
     def propose(self, change: CatalogChange) -> asyncio.Future[bool]:
         """Replicate a change. The future resolves once it is applied here, to False if it had no effect.
 

@@ -139,6 +139,8 @@ class Peer:
         self.group = ""
         self.epoch = 0
         self.membership = b""
+        self.log_end = (0, 0)
+        """The epoch and the position of its last entry."""
         self.supported_level = 0
         self.heard_at = NEVER
         self._host = host
@@ -169,6 +171,7 @@ class Peer:
             return None
         self.replica, self.group, self.epoch = reply.replica, reply.group, reply.epoch
         self.membership, self.supported_level = reply.membership, reply.supported_level
+        self.log_end = reply.last_epoch, reply.last_position
         self.heard_at = self._host.clock.boottime()
         self._host.heard(self)
         return reply if frame.to_replica in (0, reply.replica) else None

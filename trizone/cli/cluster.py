@@ -1,4 +1,4 @@
-"""`trizone cluster init`, which prepares a cluster on several machines. Backup and restore are in cluster_backups/."""
+"""Defines `trizone cluster`, and runs its `init`, which prepares a cluster on several machines."""
 
 from __future__ import annotations
 
@@ -11,6 +11,7 @@ from trizone.cluster.ids import cluster_id
 from trizone.cluster.runtime.random_source import SystemRandom
 from trizone.cluster.system.files import sync_file
 from trizone.errors import CommandError, explaining_os_errors
+from trizone.toolkit.client.target import add_target
 from trizone.toolkit.terminal.arguments import Parser, region_name
 
 TOKEN_BYTES = 32
@@ -30,6 +31,29 @@ def define_cluster(cluster: Parser) -> None:
         "files", type=Path, nargs="+", metavar="FILE", help="each of the copy's settings files that has cluster_id"
     )
     add_backup_commands(cluster)
+    _add_recover(cluster)
+
+
+def _add_recover(cluster: Parser) -> None:
+    recover = cluster.add_subcommand("recover", "continue without nodes or zones that are lost for good", _recover)
+    recover.add_argument(
+        "nodes", nargs="*", metavar="NODE", help="a lost node's name or id (default: show the last recovery)"
+    )
+    recover.add_argument(
+        "--zone", action="append", default=[], help="give up all nodes of this zone; may be repeated (default: none)"
+    )
+    recover.add_argument(
+        "--unsafe", action="store_true", help="go ahead: the lost nodes are off, and acknowledged writes may be lost"
+    )
+    recover.add_argument("--details", "-v", action="store_true", help="show every table and partition")
+    recover.add_argument("--json", action="store_true", help="print the plan or the report as JSON")
+    add_target(recover)
+
+
+def _recover(arguments: argparse.Namespace) -> None:
+    from trizone.cli.cluster_recovery import recover
+
+    recover(arguments)
 
 
 def _fork(arguments: argparse.Namespace) -> None:

@@ -26,6 +26,7 @@ class FakeMember:
     def __init__(self, control: Control) -> None:
         self.serving = self.may_read = True
         self.loses = False
+        self.group_members = ()
         self._control = control
 
     def propose(self, change: CatalogChange) -> asyncio.Future[bool]:

@@ -35,6 +35,10 @@ class CatalogHistory(msgspec.Struct, frozen=True, omit_defaults=True):
     """The earlier branches that the catalog continues."""
     given_up: Ends = {}
     """The branches of other catalogs that an adoption has replaced."""
+    members: tuple[int, ...] = ()
+    """The ids of auto-admin's members, by which a recovery can refuse them after all are lost."""
+    recovered: int = 0
+    """The epoch in which a recovery has taken over auto-admin. It has replaced every copy of an earlier one."""
 
     def ends(self, at: Version) -> Ends:
         """Return how far each branch reaches in the catalog that has this record and the version `at`."""

@@ -108,6 +108,12 @@ def leaves_one_zone(topology: Topology) -> bool:
     return last_recovery(topology) is not None and len({node.zone for node in topology.nodes.values()}) == 1
 
 
+def running_recovery(topology: Topology) -> ClusterRecovery | None:
+    """Return the recovery that has not ended, if there is one."""
+    last = last_recovery(topology)
+    return None if last is None or last.ended else last
+
+
 def force_order(topology: Topology, partition: int) -> ForceOrder | None:
     """Return the partition's pending order."""
     return FORCE_ORDERS.get(topology.records, str(partition))
@@ -124,6 +130,11 @@ def is_being_recovered(topology: Topology, partition: int, voters: Sized, versio
         return True
     record = topology.partition(partition)
     return record is not None and is_newly_forced(topology, record, voters, version)
+
+
+def lost_members(topology: Topology) -> tuple[int, ...]:
+    """Return the ids of the members of auto-admin that recoveries have given up."""
+    return tuple(each for each in map(int, topology.records.get(LOST.name, ())) if each not in topology.former_nodes)
 
 
 def is_newly_forced(topology: Topology, record: Partition, voters: Sized, version: int) -> bool:

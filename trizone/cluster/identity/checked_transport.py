@@ -8,7 +8,7 @@ from typing import TypeAlias
 
 import msgspec
 
-from trizone.cluster.catalog.recoveries import is_lost
+from trizone.cluster.catalog.recoveries import is_lost, lost_members
 from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.features import Feature
 from trizone.cluster.identity import rules
@@ -17,7 +17,7 @@ from trizone.cluster.identity.refusals import Refusals
 from trizone.cluster.net.envelope import ANY_PEER, Envelope, Introduction
 from trizone.cluster.net.transport import CallRefusedError, Handlers, Server, Stream, Transport
 from trizone.cluster.runtime.clock import Clock
-from trizone.cluster.security.access import OPERATOR, REGIONS
+from trizone.cluster.security.access import AUTO_ADMIN, OPERATOR, REGIONS, server_role
 from trizone.cluster.settings import Settings
 
 Check: TypeAlias = Callable[[str, Introduction], Awaitable[None]]
@@ -85,14 +85,14 @@ class CheckedTransport:
     def check_not_lost(self, sender: Introduction) -> None:
         """Raise CallRefusedError if a recovery has given up this storage node or member of auto-admin."""
         if is_lost(self.topology(), sender.node or sender.member):
-            finding = "a recovery has given it up as lost, and the cluster has gone on without its data"
-            raise rules.refusal(rules.RefusalCause.LOST, self._own, sender, finding)
+            raise rules.lost_refusal(self._own, sender)
 
     def _signed(self, method: str, to: Envelope) -> Envelope:
         own = self.introduction()
         # All processes of a fork or a launch check envelopes, so one that does not may be the copy's original.
         must_be_checked = bool(own.fork or (own.launch and not method.startswith(REGIONS)))
-        return Envelope(to.node, to.region, own, must_be_checked)
+        lost = lost_members(self.topology()) if server_role(method) == AUTO_ADMIN else ()
+        return Envelope(to.node, to.region, own, must_be_checked, lost)
 
     def _refused(self, method: str, error: CallRefusedError) -> None:
         self.refusals.add(error)
@@ -104,6 +104,10 @@ class CheckedTransport:
                 self._check_older_caller(method)
                 return
             rules.check_envelope(self.introduction(), method, envelope, self._name_of)
+            if self._own.member in envelope.lost_members:  # it may reach nobody else who knows
+                self.on_refused(method, rules.lost_refusal(envelope.sender, self._own))
+                finding = "its call is for a member that no recovery has given up"
+                raise rules.refusal(rules.RefusalCause.WRONG_PEER, self._own, envelope.sender, finding)
             if envelope.sender is not None and envelope.sender.role != OPERATOR:
                 if not method.startswith(REGIONS):
                     self.check_not_lost(envelope.sender)

@@ -57,6 +57,12 @@ def refusal(cause: RefusalCause, own: object, caller: object, finding: str) -> C
     return CallRefusedError(cause, f"{own} refuses {caller or 'a caller'}: {finding}. {REMEDIES[cause]}")
 
 
+def lost_refusal(own: object, lost: object) -> CallRefusedError:
+    """Return the error with which `own` refuses a process that a recovery has given up."""
+    finding = "a recovery has given it up as lost, and the cluster has gone on without its data"
+    return refusal(RefusalCause.LOST, own, lost, finding)
+
+
 def check_envelope(own: Introduction, method: str, envelope: Envelope, name_of: Callable[[int], str]) -> None:
     """Raise CallRefusedError unless the call is for this process, and from its cluster. `name_of` names a node."""
     sender = envelope.sender

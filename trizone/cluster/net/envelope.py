@@ -50,6 +50,8 @@ class Envelope(msgspec.Struct, frozen=True, omit_defaults=True):
     sender: Introduction | None = None
     must_be_checked: bool = False
     """Whether a receiver that is too old to read envelopes must not serve the call."""
+    lost_members: tuple[int, ...] = ()
+    """The members of auto-admin that a recovery has given up. They must not serve the call."""
 
 
 ANY_PEER: Final = Envelope()

@@ -47,6 +47,7 @@ CALLERS: Mapping[str, frozenset[str]] = {
     "Admin/PutUser": frozenset({AUTO_ADMIN, OPERATOR}),
     "Admin/DeleteUser": frozenset({AUTO_ADMIN, OPERATOR}),
     "Admin/Split": frozenset({OPERATOR}),
+    "Admin/Recover": frozenset({OPERATOR}),
     "Admin/Rows": frozenset({OPERATOR}),
     "Admin/RollCall": frozenset({STORAGE_NODE, AUTO_ADMIN}),
     "Admin/Claim": frozenset({STORAGE_NODE}),

@@ -202,6 +202,44 @@ class NodeState(_message.Message):
     disk_free: int
     def __init__(self, node: _Optional[_Union[_common_pb2.NodeRecord, _Mapping]] = ..., state: _Optional[str] = ..., silent_seconds: _Optional[int] = ..., replicas: _Optional[int] = ..., leaving: _Optional[int] = ..., leaders: _Optional[int] = ..., disk_free: _Optional[int] = ...) -> None: ...
 
+class RecoveryRequest(_message.Message):
+    __slots__ = ("cluster_id", "step", "nodes", "zones", "seeds", "member", "lost", "takes_over")
+    class Step(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
+        __slots__ = ()
+        PLAN: _ClassVar[RecoveryRequest.Step]
+        BEGIN: _ClassVar[RecoveryRequest.Step]
+        FOLLOW: _ClassVar[RecoveryRequest.Step]
+    PLAN: RecoveryRequest.Step
+    BEGIN: RecoveryRequest.Step
+    FOLLOW: RecoveryRequest.Step
+    CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
+    STEP_FIELD_NUMBER: _ClassVar[int]
+    NODES_FIELD_NUMBER: _ClassVar[int]
+    ZONES_FIELD_NUMBER: _ClassVar[int]
+    SEEDS_FIELD_NUMBER: _ClassVar[int]
+    MEMBER_FIELD_NUMBER: _ClassVar[int]
+    LOST_FIELD_NUMBER: _ClassVar[int]
+    TAKES_OVER_FIELD_NUMBER: _ClassVar[int]
+    cluster_id: str
+    step: RecoveryRequest.Step
+    nodes: _containers.RepeatedScalarFieldContainer[str]
+    zones: _containers.RepeatedScalarFieldContainer[str]
+    seeds: _containers.RepeatedScalarFieldContainer[str]
+    member: str
+    lost: _containers.RepeatedScalarFieldContainer[int]
+    takes_over: bool
+    def __init__(self, cluster_id: _Optional[str] = ..., step: _Optional[_Union[RecoveryRequest.Step, str]] = ..., nodes: _Optional[_Iterable[str]] = ..., zones: _Optional[_Iterable[str]] = ..., seeds: _Optional[_Iterable[str]] = ..., member: _Optional[str] = ..., lost: _Optional[_Iterable[int]] = ..., takes_over: bool = ...) -> None: ...
+
+class RecoveryReply(_message.Message):
+    __slots__ = ("report", "error_message", "patience_s")
+    REPORT_FIELD_NUMBER: _ClassVar[int]
+    ERROR_MESSAGE_FIELD_NUMBER: _ClassVar[int]
+    PATIENCE_S_FIELD_NUMBER: _ClassVar[int]
+    report: bytes
+    error_message: str
+    patience_s: float
+    def __init__(self, report: _Optional[bytes] = ..., error_message: _Optional[str] = ..., patience_s: _Optional[float] = ...) -> None: ...
+
 class StatusRequest(_message.Message):
     __slots__ = ("cluster_id",)
     CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]

@@ -35,7 +35,7 @@ class Frame(_message.Message):
     def __init__(self, cluster_id: _Optional[str] = ..., group: _Optional[str] = ..., from_replica: _Optional[int] = ..., to_replica: _Optional[int] = ..., append: _Optional[_Union[Append, _Mapping]] = ..., vote_request: _Optional[_Union[_replication_pb2.VoteRequest, _Mapping]] = ..., hand_over: _Optional[_Union[_replication_pb2.HandOver, _Mapping]] = ..., beat: _Optional[_Union[_replication_pb2.Beat, _Mapping]] = ..., snapshot: _Optional[_Union[SnapshotRequest, _Mapping]] = ..., supported_level: _Optional[int] = ..., stamp: _Optional[bytes] = ...) -> None: ...
 
 class Reply(_message.Message):
-    __slots__ = ("group", "replica", "epoch", "membership", "appended", "vote", "beat", "snapshot", "supported_level", "required_level", "stamp")
+    __slots__ = ("group", "replica", "epoch", "membership", "appended", "vote", "beat", "snapshot", "supported_level", "required_level", "stamp", "last_epoch", "last_position")
     GROUP_FIELD_NUMBER: _ClassVar[int]
     REPLICA_FIELD_NUMBER: _ClassVar[int]
     EPOCH_FIELD_NUMBER: _ClassVar[int]
@@ -47,6 +47,8 @@ class Reply(_message.Message):
     SUPPORTED_LEVEL_FIELD_NUMBER: _ClassVar[int]
     REQUIRED_LEVEL_FIELD_NUMBER: _ClassVar[int]
     STAMP_FIELD_NUMBER: _ClassVar[int]
+    LAST_EPOCH_FIELD_NUMBER: _ClassVar[int]
+    LAST_POSITION_FIELD_NUMBER: _ClassVar[int]
     group: str
     replica: int
     epoch: int
@@ -58,7 +60,9 @@ class Reply(_message.Message):
     supported_level: int
     required_level: int
     stamp: bytes
-    def __init__(self, group: _Optional[str] = ..., replica: _Optional[int] = ..., epoch: _Optional[int] = ..., membership: _Optional[bytes] = ..., appended: _Optional[_Union[_replication_pb2.Appended, _Mapping]] = ..., vote: _Optional[_Union[_replication_pb2.VoteReply, _Mapping]] = ..., beat: _Optional[_Union[_replication_pb2.BeatReply, _Mapping]] = ..., snapshot: _Optional[_Union[Snapshot, _Mapping]] = ..., supported_level: _Optional[int] = ..., required_level: _Optional[int] = ..., stamp: _Optional[bytes] = ...) -> None: ...
+    last_epoch: int
+    last_position: int
+    def __init__(self, group: _Optional[str] = ..., replica: _Optional[int] = ..., epoch: _Optional[int] = ..., membership: _Optional[bytes] = ..., appended: _Optional[_Union[_replication_pb2.Appended, _Mapping]] = ..., vote: _Optional[_Union[_replication_pb2.VoteReply, _Mapping]] = ..., beat: _Optional[_Union[_replication_pb2.BeatReply, _Mapping]] = ..., snapshot: _Optional[_Union[Snapshot, _Mapping]] = ..., supported_level: _Optional[int] = ..., required_level: _Optional[int] = ..., stamp: _Optional[bytes] = ..., last_epoch: _Optional[int] = ..., last_position: _Optional[int] = ...) -> None: ...
 
 class Entry(_message.Message):
     __slots__ = ("epoch", "position", "payload", "kind")

@@ -249,19 +249,22 @@ class ClusterClient:
         return run
 
     def _addresses(self) -> tuple[Sequence[str], Sequence[str]]:
-        """Return the addresses of the auto-admins and storage nodes that the run file or the settings name."""
-        settings = self.settings
-        if run := self._run_file():
-            admins = [each.address for each in run.processes if each.role == "autoadmin"]
-            return admins, [each.address for each in run.processes if each.role == "storagenode"]
-        if isinstance(settings, AutoAdminSettings):
-            return sorted((_reachable(settings.listen), *settings.others)), ()
-        if isinstance(settings, StorageNodeSettings):
-            return settings.auto_admins, (settings.advertise or _reachable(settings.listen),)
-        assert isinstance(settings, RouterSettings | ReplicatorSettings)
-        if not settings.auto_admins and not settings.seeds:
-            raise SetupError("These settings name no auto_admins; add the file of one process with another --config.")
-        return settings.auto_admins, settings.seeds
+        return process_addresses(self.settings, self.launched_processes())
+
+
+def process_addresses(settings: Settings, launched: Sequence[ProcessRecord]) -> tuple[Sequence[str], Sequence[str]]:
+    """Return the addresses of the auto-admins and storage nodes that `trizone up` or the settings name."""
+    if launched:
+        admins = [each.address for each in launched if each.role == "autoadmin"]
+        return admins, [each.address for each in launched if each.role == "storagenode"]
+    if isinstance(settings, AutoAdminSettings):
+        return sorted((_reachable(settings.listen), *settings.others)), ()
+    if isinstance(settings, StorageNodeSettings):
+        return settings.auto_admins, (settings.advertise or _reachable(settings.listen),)
+    assert isinstance(settings, RouterSettings | ReplicatorSettings)
+    if not settings.auto_admins and not settings.seeds:
+        raise SetupError("These settings name no auto_admins; add the file of one process with another --config.")
+    return settings.auto_admins, settings.seeds
 
 
 def _file_users(settings: Settings) -> list[User]:
