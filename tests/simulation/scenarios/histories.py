@@ -268,7 +268,7 @@ class Histories:
         self.shape = Shape(
             partitions=self.random.choice((1, 2)), auto_admins=self.random.choice((1, 1, 1, 3)), settings=SETTINGS
         )
-        self.storage, self.clock, self.numbers = MemoryObjectStorage(), SimulatedClock(), count()
+        self.storage, self.clock, self.numbers = MemoryObjectStorage("bucket"), SimulatedClock(), count()
         self.store = self.storage.archive
         self.store.delay_s = 0.002
         self.copies, self.violations, self.counts = [], [], Counter()
