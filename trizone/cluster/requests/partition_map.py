@@ -70,8 +70,13 @@ def named_by(topology: Topology, call: Call) -> Partition:
 
 
 def is_superseded(topology: Topology, call: Call) -> bool:
-    """Return whether the partition that the call names has split: a child, whose id is higher, owns the call's key."""
+    """Return whether another partition has taken the call's key from the one that the call names.
+
+    That is a child, whose id is higher, or the parent, after a forced recovery has undone its split.
+    """
     try:
-        return 0 < call.partition < topology.partition_for(call.table.id, call.key).id
+        owner = topology.partition_for(call.table.id, call.key)
     except LookupError:
         return False
+    was_forced = owner.membership_version >= AHEAD
+    return bool(call.partition) and (call.partition < owner.id or (was_forced and call.partition != owner.id))
