@@ -434,6 +434,7 @@ class StorageNode:
             self.replicas.touched,
             HealthFile(seams.disk, settings.data, self.space),
             peers.vitals,
+            parts.topology,
             seams.lazy_partitions,
         )
         self._loops.append(partial(self._context.health_file.run, seams.executor))

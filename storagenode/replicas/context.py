@@ -7,9 +7,11 @@ unapplied (*deferred*) and serves nothing. A *sealed* replica was closed by its 
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Protocol, TypeVar
 
+from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.encryption.envelope import TableCipher
 from trizone.cluster.runtime.clock import Clock
 from trizone.cluster.runtime.tasks import Tasks
@@ -62,6 +64,7 @@ class ReplicaContext:
     """The partitions with recent events, for periodic jobs. It is the same set as `ReplicaDirectory.touched`."""
     health_file: HealthFile
     vitals: NodeVitals
+    topology: Callable[[], Topology]
     lazy_partitions: bool = False
 
     @property

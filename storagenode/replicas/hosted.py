@@ -19,6 +19,8 @@ from contextlib import contextmanager
 from functools import partial
 from weakref import WeakSet
 
+from trizone.cluster.catalog.recoveries import AHEAD
+from trizone.cluster.catalog.setbacks import held_for_setback
 from trizone.cluster.key_range import ALL_KEYS, KeyRange
 from trizone.cluster.runtime.executor import BlockingExecutor
 from trizone.cluster.wire import common_pb2
@@ -368,6 +370,8 @@ class HostedReplica:
         wanted, current = self.wanted_schema, self.partition.schema
         if wanted is None or self.locked or not (self.replica.may_write() or self.replica.begins_log):
             return
+        if self.replica.membership.version >= AHEAD:
+            wanted = held_for_setback(self._context.topology(), wanted, self.partition_id, self.replica.membership)
         if current is None or current.schema_version < wanted.schema_version:
             self.payloads.append(self.partition.propose_schema(wanted))
             self.propose_gathered()
