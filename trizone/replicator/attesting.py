@@ -147,8 +147,12 @@ class RegionAttester:
         return ours, theirs
 
     async def hand_over_floors(self, table: Table, entry: RegionReplica) -> None:
-        """Let a new replica, which has all of this region's rows now, take over the floors and horizons."""
+        """Let a new replica, which has all of this region's rows now, take over the floors and horizons.
+
+        This fails unless all its partitions have passed their roll calls: it may have lost rows since they arrived.
+        """
         if self.heals(entry.region):
+            await self.send(table, entry, (), in_return=True)
             await self.send(table, entry, await self._present(table, entry))
 
     async def _present(self, table: Table, entry: RegionReplica) -> Attestations:
