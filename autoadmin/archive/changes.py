@@ -30,7 +30,7 @@ from trizone.cluster.archive import manifest as manifests
 from trizone.cluster.archive.encoding import CHANGES, ChangeRow
 from trizone.cluster.archive.manifest import Cursor, TableManifest
 from trizone.cluster.archive.periods import FOREVER
-from trizone.cluster.catalog.recoveries import AHEAD
+from trizone.cluster.catalog.recoveries import AHEAD, last_recovery
 from trizone.cluster.catalog.setbacks import setback_of
 from trizone.cluster.catalog.topology import Partition, PartitionState
 from trizone.cluster.requests.executor import Executor
@@ -48,7 +48,7 @@ class GapError(Exception):
 
 
 class SetBackError(GapError):
-    """A forced recovery has set the table back, so the archive may have changes that the table lacks."""
+    """A forced recovery has lost changes of the table, so the archived history cannot go on."""
 
 
 def timed(rows: list[ChangeRow], through: int, now: int) -> list[ChangeRow]:
@@ -189,7 +189,9 @@ class ChangeCopy:
         partition = self._calls.topology.partition(partition_id)
         cursor = self._cursors[partition_id]
         if partition is None or partition.state is PartitionState.DROPPED:
-            return GapError(f"partition {partition_id} is gone")
+            recovery = last_recovery(self._calls.topology)
+            is_lost = recovery is not None and any(loss.partition == partition_id for loss in recovery.losses)
+            return SetBackError() if is_lost else GapError(f"partition {partition_id} is gone")
         request = storage_pb2.ArchiveRead(
             changes=True,
             after=cursor.position,

@@ -31,6 +31,8 @@ class RecoveryOrders:
         """The tables whose indexes may become wrong with this step."""
         self.set_back: set[int] = set()
         """The tables whose items may go back with it."""
+        self.gaps: set[int] = set()
+        """The tables that lose the changes of a sealed partition, which their readers may not have had yet."""
         self._catalog = catalog
         self._topology = topology = catalog.topology
         self._number = number
@@ -86,6 +88,7 @@ class RecoveryOrders:
             self._wait(partition, f"a replica of partition {ancestor.report.partition} to catch up with its split")
         elif partition.is_sealed():
             self._drop(partition)
+            self.gaps.add(partition.table)
         else:
             nodes = [place.node for place in partition.replicas if place.node in remnants.nodes] or remnants.nodes
             self._order_new(remnants, partition, nodes[partition.id % len(nodes)], self._take_id())

@@ -15,7 +15,7 @@ from trizone.autoadmin.catalog.record_changes import with_records
 from trizone.autoadmin.plans.situation import Situation
 from trizone.autoadmin.plans.view import View
 from trizone.autoadmin.recovery.beginning import running_or_next, with_recovery
-from trizone.autoadmin.recovery.followers import with_followers
+from trizone.autoadmin.recovery.followers import with_broken_links, with_followers
 from trizone.autoadmin.recovery.indexes import with_rebuilt_indexes
 from trizone.autoadmin.recovery.orders import RecoveryOrders
 from trizone.autoadmin.recovery.plan import losses_of
@@ -159,6 +159,7 @@ class _Step:
             self._catalog,
             lambda _: ordered,
             with_surviving_seals,
+            lambda after: with_broken_links(after, orders.gaps, self._now),
             lambda after: with_rebuilt_indexes(after, situation, nodes, orders.rewound, self._lost_indexes),
             lambda after: with_records(after, RECOVERIES, {LAST: recovery}),
         )
