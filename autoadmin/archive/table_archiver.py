@@ -41,12 +41,13 @@ from trizone.autoadmin.consensus.member import LeadershipLost, NotLeader
 from trizone.cluster.archive.encoding import ArchiveKeyError
 from trizone.cluster.archive.manifest import TableManifest, closed, needs_snapshot
 from trizone.cluster.archive.records import Backup
+from trizone.cluster.catalog.recoveries import is_being_recovered
 from trizone.cluster.catalog.setbacks import setback_of
 from trizone.cluster.features import Feature
 from trizone.cluster.objects.store import ObjectStoreError, StoreFullError
 from trizone.cluster.runtime.waiting import wait_at_most
 from trizone.cluster.timekeeping.waits import until_checked
-from trizone.dynamo.errors import ApiError
+from trizone.dynamo.errors import ApiError, unavailable
 
 IDLE_READS_PER_SECOND: Final = 200
 """In a cluster with more partitions than this, idle tables are polled less often."""
@@ -273,6 +274,14 @@ class TableArchiver:
     def _is_set_back(self) -> bool:
         return setback_of(self._context.control.topology, self._table).id != self.manifest.setback
 
+    def _is_being_recovered(self) -> bool:
+        topology, view = self._context.control.topology, self._context.control.view
+        return any(
+            is_being_recovered(topology, partition.id, report.voters, report.membership_version)
+            for partition in topology.partitions_of(self._table)
+            for report in view.reports(partition)
+        )
+
     async def _end_lost_history(self) -> None:
         self._changes = self._snapshot = self._clock = None
         self._sweeper.forget()
@@ -343,6 +352,8 @@ class TableArchiver:
             self._changes = ChangeCopy(writer, context.calls, self._clock)
         changes = self._changes
         if not self.manifest.cursors:
+            if self._is_being_recovered():  # a further setback would take the new history for the lost one
+                raise unavailable("The table is being recovered")
             await changes.begin()
         flush = flush or self._needs_flush(needs)
         if flush or self._next_copy_at <= context.clock.boottime():

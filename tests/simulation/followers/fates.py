@@ -37,8 +37,8 @@ REPORTED = {
 CUT = b"\x60".ljust(HASH_SIZE, b"\0")
 
 
-def each_disaster(first=MISSED_SPLIT):
-    """Parametrize a test with `fate` and `offline`. CI always runs the fate `first`."""
+def each_disaster(first=None):
+    """Parametrize a test with `fate` and `offline`. CI always runs the fate `first`, if any."""
     cases = [
         pytest.param(
             fate,

@@ -103,7 +103,7 @@ async def watch_reads(regions, wrong, expected):
         await asyncio.sleep(0.02)
 
 
-@each_disaster(EMPTY)
+@each_disaster()
 def test_a_strong_table_is_refilled_before_it_serves(fate, offline):
     async def story(regions):
         await begin(regions, "ab")
