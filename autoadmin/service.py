@@ -53,7 +53,7 @@ from trizone.autoadmin.plans.summary import Summary, summary
 from trizone.autoadmin.recovery import steps as recovery_steps
 from trizone.autoadmin.splits.service import SplitControl
 from trizone.autoadmin.table_keys import TableKeyControl
-from trizone.cluster.catalog.recoveries import leaves_one_zone, running_recovery
+from trizone.cluster.catalog.recoveries import running_recovery
 from trizone.cluster.catalog.splits import SPLIT_METHOD
 from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.clients.archive import METHOD as ARCHIVE_METHOD
@@ -279,7 +279,7 @@ class AutoAdmin:
     def _may_have_one_zone(self) -> bool:
         """Return whether a recovery has made one zone enough, so that nothing may wait for a second zone's clock."""
         topology = self.topology
-        return bool(running_recovery(topology)) or leaves_one_zone(topology) or self._control.view.has_sole_voter()
+        return bool(running_recovery(topology)) or self._control.view.has_sole_voter()
 
     def _record_events(self, wall: float) -> None:
         names = {id_: node.name for id_, node in self.topology.nodes.items()}

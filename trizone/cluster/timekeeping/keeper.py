@@ -16,7 +16,7 @@ import zlib
 from collections.abc import Callable
 from typing import Final
 
-from trizone.cluster.catalog.recoveries import last_recovery
+from trizone.cluster.catalog.recoveries import leaves_one_zone
 from trizone.cluster.catalog.topology import NodePlace, Topology
 from trizone.cluster.features import Feature
 from trizone.cluster.net.envelope import Envelope
@@ -166,12 +166,6 @@ class TimeKeeper:
         self._fruitless_rounds += len(topology.nodes) > 1 or bool(topology.partitions)
         return min(CHECK_INTERVAL_S, START_INTERVAL_S * max(1, self._fruitless_rounds))
 
-    def _has_one_zone(self) -> bool:
-        """Return whether a forced recovery has left one zone, which no other can confirm."""
-        topology = self._topology()
-        is_last_zone = last_recovery(topology) is not None and len({each.zone for each in topology.nodes.values()}) == 1
-        return is_last_zone or self._has_sole_voter()
-
     def _own_origin(self) -> float:
         return self._clock.calendar() - self._clock.boottime()
 
@@ -238,7 +232,7 @@ class TimeKeeper:
         own = self._own_origin()
         held = self._clock.held_origin()
         times = zone_times(readings, own if held is None else held, own)
-        if len(times) == 1 and held is None and self._has_one_zone():
+        if len(times) == 1 and held is None and (leaves_one_zone(self._topology()) or self._has_sole_voter()):
             return TimeEstimate(min(own, *times), Trust.GUESSED)
         return decide(times, held)
 
