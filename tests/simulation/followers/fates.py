@@ -6,14 +6,14 @@ from contextlib import closing
 import pytest
 
 from tests.simulation.faults.splits import order_split
-from tests.simulation.harness.cluster import NodeMember
+from tests.simulation.harness.cluster import CLUSTER_ID, NodeMember
 from tests.simulation.harness.copies import disks_of
 from tests.support.waiting import until
 from trizone.autoadmin.catalog.actions import AddReplica
 from trizone.autoadmin.catalog.membership import with_steps
-from trizone.autoadmin.recovery.beginning import with_recovery
 from trizone.cluster.catalog.recoveries import Fate, last_recovery
 from trizone.cluster.catalog.topology import MembershipChange
+from trizone.cluster.clients.recovery import recover_cluster
 from trizone.dynamo.keys import HASH_SIZE
 from trizone.storagenode.upkeep.unsafe_recovery import StoppedNode
 
@@ -53,6 +53,11 @@ def each_disaster(first=None):
     return pytest.mark.parametrize(("fate", "offline"), cases)
 
 
+def auto_admins_for(fate, offline):
+    """Three members lose their majority with the zones. A single one goes back to a copy, and all processes restart."""
+    return 3 if fate == OLD_CATALOG and not offline else 1
+
+
 class TwoZonesLost:
     """The first node falls behind, and then the others are lost. `offline` recovers with `trizone node recover`."""
 
@@ -61,6 +66,7 @@ class TwoZonesLost:
         self.survivor, *self.others = cluster.nodes
         self.lost = set()
         self._catalogs = []
+        self._lost_members = cluster.auto_admins[1:]
 
     @property
     def topology(self):
@@ -72,6 +78,8 @@ class TwoZonesLost:
         self.lost = {node.id for node in self.topology.nodes.values() if node.name in names}
         await asyncio.sleep(0.5)
         await self.survivor.crash()
+        if self._lost_members:
+            await self.cluster.auto_admins[0].crash()
         self._catalogs = disks_of(self.cluster)[1]
         await asyncio.sleep(3)
         if self.fate not in (LAGGING, EMPTY):
@@ -100,11 +108,12 @@ class TwoZonesLost:
         assert await until(lambda: not any(map(old, partitions)), 30, 0.1)
 
     async def strike(self):
-        for node in self.others:
-            await node.crash()
+        gone = [*self.others, *self._lost_members]
+        for member in gone:
+            await member.crash()
         if self.fate in (EMPTY, LOST_PARENT):
             self.survivor.lose_disk()
-        if self.fate == OLD_CATALOG:
+        if self.fate == OLD_CATALOG and self.offline:
             for member in self.cluster.members:
                 await member.crash()
             for admin, state in zip(self.cluster.auto_admins, self._catalogs, strict=True):
@@ -112,7 +121,7 @@ class TwoZonesLost:
         if self.offline:
             self.force_offline()
         for member in self.cluster.members:
-            if member.down and member not in self.others:
+            if member.down and member not in gone:
                 member.start()
         await asyncio.sleep(4)
 
@@ -122,11 +131,17 @@ class TwoZonesLost:
             chosen = [each for each in stopped.survivors() if only is None or each.partition in only]
             stopped.lead_alone([(each.partition, each.replica) for each in chosen], node._stores(), node.clock.wall())
 
+    async def command(self, *, unsafe):
+        """Run `trizone cluster recover`, and return its plan or report."""
+        cluster = self.cluster
+        transport, names = cluster.network.transport(f"{cluster.place.prefix}operator"), list(map(str, self.lost))
+        addresses = cluster.auto_admin_addresses, cluster.node_addresses
+        async with asyncio.timeout(120):
+            return await recover_cluster(transport, CLUSTER_ID, *addresses, nodes=names, unsafe=unsafe)
+
     async def recover(self):
         if not self.offline:
-            admin = self.cluster.auto_admin
-            begin = admin.service._control.change(lambda old: with_recovery(old, self.lost, admin.clock.wall()))
-            await admin.process.start(begin)
+            await self.command(unsafe=True)
         has_ended = await until(lambda: getattr(last_recovery(self.topology), "ended", 0), 90, 0.2)
         assert has_ended, last_recovery(self.topology)
         assert REPORTED[self.fate] in {loss.fate for loss in last_recovery(self.topology).losses}

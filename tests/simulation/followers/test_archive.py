@@ -5,24 +5,18 @@ import asyncio
 import pytest
 
 from tests.simulation.archive.stories import DAY_S, advance, run
-from tests.simulation.followers.fates import LAGGING, OLD_CATALOG, TwoZonesLost, each_disaster
+from tests.simulation.followers.fates import LAGGING, OLD_CATALOG, TwoZonesLost, auto_admins_for, each_disaster
 from tests.simulation.scenarios.histories import TABLE, archived_items, versions
-from trizone.autoadmin.recovery.advice import advice
-from trizone.autoadmin.recovery.plan import losses_of
-from trizone.autoadmin.recovery.remnants import Remnants
 from trizone.cluster.archive.records import BACKUPS
 
 KEPT = f"{TABLE}$BeforeRecoveryBackup"
 
 
-async def planned(copy, disaster):
+async def planned(disaster):
     """Return what the plan says about the table's archive, and its advice."""
-    archive, topology = copy.cluster.auto_admin.service.archive, copy.topology
-    seen = archive._control.view.nodes
-    reports = {node: each.replicas.values() for node, each in seen.items() if node not in disaster.lost}
-    losses = list(losses_of(Remnants(topology, reports, disaster.lost), topology.table_named(TABLE)))
-    (state,) = await archive.later_states(topology, losses)
-    return state, " ".join(advice(topology, losses))
+    plan = await disaster.command(unsafe=False)
+    (state,) = plan.archived
+    return state, " ".join(plan.advice)
 
 
 async def scanned(copy):
@@ -41,7 +35,7 @@ def test_the_later_state_stays_restorable_beside_the_new_history(fate, offline):
         later = copy.items
         await disaster.strike()
         if not offline:
-            state, advised = await planned(copy, disaster)
+            state, advised = await planned(disaster)
             assert (state.is_later, state.backup) == (True, KEPT)
             assert KEPT in advised
         await disaster.recover()
@@ -65,7 +59,7 @@ def test_the_later_state_stays_restorable_beside_the_new_history(fate, offline):
         time, items = copy.moments[-1]
         assert await copy.restored("RestoreTableToPointInTime", SourceTableName=TABLE, RestoreDateTime=time) == items
 
-    run(story, encrypted=fate in (LAGGING, OLD_CATALOG))
+    run(story, auto_admins=auto_admins_for(fate, offline), encrypted=fate in (LAGGING, OLD_CATALOG))
 
 
 @pytest.mark.slow
@@ -76,10 +70,10 @@ def test_a_current_survivor_and_a_backup_that_waits_for_the_archive():
         await copy.write()
         await disaster.fall_behind(TABLE)
         await disaster.strike()
-        state, _ = await planned(copy, disaster)
+        state, _ = await planned(disaster)
         assert (state.is_later, state.problem) == (False, "")
         copy.world.store.available = False
-        state, _ = await planned(copy, disaster)
+        state, _ = await planned(disaster)
         assert state.problem
         await disaster.recover()
         before = dict(copy.items)

@@ -5,7 +5,7 @@ from unittest.mock import patch
 
 import pytest
 
-from tests.simulation.followers.fates import EMPTY, LAGGING, LOST_PARENT, TwoZonesLost, each_disaster
+from tests.simulation.followers.fates import EMPTY, LAGGING, LOST_PARENT, TwoZonesLost, auto_admins_for, each_disaster
 from tests.simulation.harness.linked_regions import EAST, SOUTH, TABLE, WEST, run
 from tests.simulation.healing.world import tell
 from tests.simulation.regions.strong_restores import begin, recovers, says, serves_nothing, trimmed, write
@@ -51,7 +51,7 @@ def test_a_global_table_and_its_index_are_refilled(fate, offline):
             indexed = (await table.call(region, "Scan", IndexName="by-value"))["Items"]
             assert {item["id"]["S"] for item in indexed} == set("cdefghijklmnop")
 
-    tell(story, replicated=False, **PATIENT)
+    tell(story, replicated=False, auto_admins=auto_admins_for(fate, offline), **PATIENT)
 
 
 @pytest.mark.slow
@@ -120,7 +120,7 @@ def test_a_strong_table_is_refilled_before_it_serves(fate, offline):
         await write(regions, "g", WEST)
         await recovers(regions, "bcdefg")
 
-    run(story, *REGIONS)
+    run(story, *REGIONS, auto_admins=auto_admins_for(fate, offline))
 
 
 @pytest.mark.slow

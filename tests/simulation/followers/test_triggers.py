@@ -3,7 +3,7 @@
 import orjson
 
 from tests.simulation.archive.stories import run
-from tests.simulation.followers.fates import EMPTY, TwoZonesLost, each_disaster
+from tests.simulation.followers.fates import EMPTY, TwoZonesLost, auto_admins_for, each_disaster
 from tests.simulation.scenarios.histories import TABLE
 from tests.support.waiting import until
 from trizone.dynamo.triggers.batches import Returned
@@ -46,4 +46,4 @@ def test_every_later_write_is_delivered(fate, offline):
         await disaster.strike_and_recover()
         await delivers("new", 15)
 
-    run(story)
+    run(story, auto_admins=auto_admins_for(fate, offline))

@@ -152,7 +152,7 @@ class HealingTable:
         assert not found - set(ids), f"deleted items are back: {found - set(ids)}"
 
 
-def tell(story, *names, seed=1, nodes=(), replicator=(), replicated=True):
+def tell(story, *names, seed=1, nodes=(), replicator=(), replicated=True, auto_admins=1):
     """Run `story` on a replicated table, in two regions unless others are named."""
 
     async def whole(regions):
@@ -168,5 +168,6 @@ def tell(story, *names, seed=1, nodes=(), replicator=(), replicated=True):
             settings=NODES | dict(nodes),
             replicator=REPLICATORS | dict(replicator),
             skew=0,
+            auto_admins=auto_admins,
         )
     assert not errors, errors
