@@ -28,10 +28,17 @@ from trizone.autoadmin.plans.leaders import plan_leaders
 from trizone.autoadmin.plans.members import Budget, plan_members
 from trizone.autoadmin.plans.orders import carried_out, plan_orders
 from trizone.autoadmin.plans.room import TooFewZonesError
-from trizone.autoadmin.plans.situation import VOTERS, Leaders, Rules, Situation, holders, preferred_leaders
+from trizone.autoadmin.plans.situation import (
+    VOTERS,
+    Leaders,
+    Rules,
+    Situation,
+    holders,
+    is_left_to_recovery,
+    preferred_leaders,
+)
 from trizone.autoadmin.plans.view import View
 from trizone.cluster.catalog.record_map import totals, where
-from trizone.cluster.catalog.recoveries import is_being_recovered
 from trizone.cluster.catalog.splits import partitions_needed
 from trizone.cluster.catalog.throttling import policy_of
 from trizone.cluster.catalog.topology import CatalogTable, NodePlace, Partition, PartitionState, Topology
@@ -70,19 +77,13 @@ def plan_repairs(topology: Topology, view: View, now: float, rules: Rules) -> It
     ):
         yield None
         for step in steps:
-            if not _is_left_to_recovery(situation, step.partition):
+            if not is_left_to_recovery(situation, step.partition):
                 step_by_partition.setdefault(step.partition, step)
     yield None
     if step_by_partition:
         yield ChangePartitions(topology.at, tuple(step_by_partition.values())[:STEPS_MAX])
     if replaced := _replaced_nodes(situation):
         yield RemoveNodes(topology.at, replaced)
-
-
-def _is_left_to_recovery(situation: Situation, partition: int) -> bool:
-    leader = situation.leaders.get(partition)
-    voters, version = (leader.voters, leader.version) if leader else ((), 0)
-    return is_being_recovered(situation.topology, partition, voters, version)
 
 
 def _replaced_nodes(situation: Situation) -> tuple[int, ...]:

@@ -24,6 +24,7 @@ from trizone.autoadmin.plans.disks import Disks
 from trizone.autoadmin.plans.health import Health, health
 from trizone.autoadmin.plans.view import LeaderSeen, View
 from trizone.cluster.catalog.record_map import totals, where
+from trizone.cluster.catalog.recoveries import is_being_recovered
 from trizone.cluster.catalog.topology import (
     MembershipChange,
     NodePlace,
@@ -111,7 +112,7 @@ class Situation:
 
     @property
     def unsteady(self) -> list[Partition]:
-        """The partitions in use that are neither `steady` nor lazy, in order of id."""
+        """The partitions in use that are neither `steady`, lazy nor left to a recovery, in order of id."""
         return self._steady_and_unsteady[1]
 
     @cached_property
@@ -133,7 +134,9 @@ class Situation:
                 ):
                     steady[leader.node].append(partition)
                     continue
-            if partition.state is not PartitionState.DROPPED and not partition.is_lazy():
+            if partition.state is not PartitionState.DROPPED and not (
+                partition.is_lazy() or is_left_to_recovery(self, id_)
+            ):
                 unsteady.append(partition)
         return steady, sorted(unsteady, key=lambda partition: partition.id)
 
@@ -328,6 +331,13 @@ def needing_room(situation: Situation) -> frozenset[int]:
     if to_empty and to_empty & holders(situation.topology):
         return frozenset(situation.topology.nodes)
     return situation.short_of_space & nodes_health.live
+
+
+def is_left_to_recovery(situation: Situation, partition: int) -> bool:
+    """Return whether a recovery decides about the partition's replicas, so that no plan may."""
+    leader = situation.leaders.get(partition)
+    voters, version = (leader.voters, leader.version) if leader else ((), 0)
+    return is_being_recovered(situation.topology, partition, voters, version)
 
 
 def has_vacated(partition: Partition) -> bool:

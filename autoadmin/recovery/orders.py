@@ -8,6 +8,7 @@ split. If it has missed a split, that split is undone, unless a descendant survi
 from __future__ import annotations
 
 from dataclasses import replace
+from itertools import filterfalse
 
 import msgspec
 
@@ -16,7 +17,14 @@ from trizone.autoadmin.catalog.membership import with_only_voters
 from trizone.autoadmin.catalog.record_changes import with_records
 from trizone.autoadmin.recovery.remnants import Remnant, Remnants
 from trizone.cluster.catalog.convert import split_from_wire
-from trizone.cluster.catalog.recoveries import AHEAD, FORCE_ORDERS, ForceOrder, RepeatedSplit, force_order
+from trizone.cluster.catalog.recoveries import (
+    AHEAD,
+    FORCE_ORDERS,
+    ForceOrder,
+    RepeatedSplit,
+    force_order,
+    recovery_round,
+)
 from trizone.cluster.catalog.splits import shown_name
 from trizone.cluster.catalog.topology import Partition, PartitionState, ReplicaPlace
 from trizone.cluster.key_range import Split
@@ -35,7 +43,7 @@ class RecoveryOrders:
         """The tables that lose the changes of a sealed partition, which their readers may not have had yet."""
         self._catalog = catalog
         self._topology = topology = catalog.topology
-        self._number = number
+        self._round = recovery_round(topology, number)
         self._wall_ms = int(now * 1000)
         self._next_replica = catalog.counters.replica
         self._partitions: dict[int, Partition] = {}
@@ -105,12 +113,12 @@ class RecoveryOrders:
         version = _highest_version(partition, found)
         if [each.report.replica for each in forced] != [replica]:
             version += AHEAD
-        # Each earlier recovery may have raised the epoch on the lost nodes alone.
-        epoch = max((each.report.epoch for each in found), default=0) + AHEAD * self._number
+        # Each earlier round may have raised the epoch on the lost nodes alone.
+        epoch = max((each.report.epoch for each in found), default=0) + AHEAD * self._round
         self._partitions[partition.id] = replace(
             partition, replicas=(*partition.replicas, *unlisted), dropping=dropping
         )
-        self._orders[str(partition.id)] = ForceOrder(replica, version, epoch, self._number, self._wall_ms)
+        self._orders[str(partition.id)] = ForceOrder(replica, version, epoch, self._round, self._wall_ms)
         self.rewound.add(partition.table)
         if not any(each.report.split.sealed_at for each in found if each.report.replica == replica):
             self.set_back.add(partition.table)
@@ -126,8 +134,7 @@ class RecoveryOrders:
         """Wait until the ordered replica leads and agrees with the catalog about its split, and then end the order."""
         place = partition.replica(order.replica)
         chosen = next((each for each in remnants.of(partition) if each.report.replica == order.replica), None)
-        has_lost_state = chosen and chosen.report.position and not (chosen.survives or remnants.ancestor(partition))
-        if place is None or place.node in remnants.lost or has_lost_state:
+        if place is None or place.node in remnants.lost or (chosen and _has_failed(remnants, partition, chosen)):
             self._orders[str(partition.id)] = None  # the next step chooses again
         elif chosen is None or not chosen.report.serving or chosen.report.membership_version < order.version:
             trouble = chosen and (chosen.report.trouble_detail or chosen.report.trouble)
@@ -158,6 +165,8 @@ class RecoveryOrders:
                 self._drop(each)
             self._finish(replace(partition, state=PartitionState.ACTIVE, children=()), chosen)
         elif is_same:
+            for child in filterfalse(remnants.heir, orphans):  # the catalog had given up its replica on that node
+                self._order_new(remnants, child, chosen.node, chosen.heirs[partition.children.index(child.id)])
             self._finish(partition, chosen)
         elif split is not None and not seal.sealed_at:
             ids = self._take_id(), self._take_id()
@@ -211,6 +220,13 @@ class RecoveryOrders:
     def _take_id(self) -> int:
         self._next_replica += 1
         return self._next_replica - 1
+
+
+def _has_failed(remnants: Remnants, partition: Partition, chosen: Remnant) -> bool:
+    """Return whether the chosen replica has lost its state, or is damaged while another survivor is not."""
+    if not chosen.survives:
+        return bool(chosen.report.position) and remnants.ancestor(partition) is None
+    return not chosen.is_sound and any(each.survives and each.is_sound for each in remnants.of(partition))
 
 
 def _highest_version(partition: Partition, remnants: list[Remnant]) -> int:

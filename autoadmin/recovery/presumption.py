@@ -20,6 +20,12 @@ def given_up_nodes(remnants: Remnants) -> set[int]:
     return nodes
 
 
+def has_forced_ancestor(presuming: Remnants, table: int) -> bool:
+    """Return whether the operator has forced a replica that a partition of the table descends from."""
+    ancestors = filter(None, map(presuming.ancestor, presuming.partitions_of(table)))
+    return any(len(each.membership.voters) == 1 for each in ancestors)
+
+
 def leaves_no_choice(presuming: Remnants, table: Table) -> bool:
     """Return whether the operator has left out none of the table's survivors, if the presumed nodes are lost."""
     return all(_is_decided(presuming, each) for each in presuming.partitions_of(table.id))
@@ -31,8 +37,10 @@ def _is_decided(presuming: Remnants, partition: Partition) -> bool:
     if presuming.silent_nodes([partition]):
         return False
     survivor, ancestor = presuming.survivor(partition), presuming.ancestor(partition)
-    if survivor is None:  # if none of its nodes answers, its survivor may be on one that is only stopped
-        return ancestor is not None or any(place.node in presuming.nodes for place in partition.replicas)
+    if survivor is None:  # it may start empty only if it is so new that a node which answers has missed all of it
+        founders = (place for place in partition.replicas if place.replica in partition.founders and not place.log_only)
+        is_missed = not any(each.report.position for each in presuming.of(partition))
+        return ancestor is not None or (is_missed and any(place.node in presuming.nodes for place in founders))
     parent = presuming.in_use(partition.parent)
     seals = {each.report.split.sealed_at for each in presuming.of(parent)} if parent else ()
     return survivor.report.position in seals  # a child without entries, which may have opened after the command

@@ -50,8 +50,13 @@ class Remnant:
 
     @property
     def has_items(self) -> bool:
-        """Whether it survives, and has not deleted its items after a split."""
-        return self.survives and bool(self.report.items or not self.report.split.sealed_at)
+        """Whether it survives, and has items that it can serve or pass on."""
+        return self.survives and bool(not self.report.split.sealed_at or (self.report.items and self.heirs))
+
+    @property
+    def is_sound(self) -> bool:
+        """Whether it is not known to be damaged."""
+        return self.report.trouble not in (ReplicaProblem.STRANDED, ReplicaProblem.REPAIRING)
 
     @property
     def heirs(self) -> tuple[int, ...]:
@@ -85,8 +90,16 @@ class Remnants:
 
     def ever_of(self, table: int) -> list[Partition]:
         """Return the table's partitions, including the dropped ones of which a node may still have a replica."""
-        ordered = where(self.topology.partitions, Partition.has_drop_orders)
-        return [*self.partitions_of(table), *(each for each in ordered if each.table == table)]
+        return [*self.partitions_of(table), *self._dropped[table]]
+
+    @cached_property
+    def _dropped(self) -> dict[int, list[Partition]]:
+        """The dropped partitions by table, ancestors first."""
+        found = defaultdict(list)
+        for each in sorted(where(self.topology.partitions, Partition.has_drop_orders), key=lambda each: each.id):
+            if each.state is PartitionState.DROPPED:
+                found[each.table].append(each)
+        return found
 
     def index_partitions(self, table: Table) -> list[Partition]:
         """Return the partitions of the table's global and vector indexes."""
@@ -138,17 +151,12 @@ class Remnants:
 
     def retired_ancestor(self, partition: Partition) -> Partition | None:
         """Return an ancestor that was dropped after its split, if a replica of it is all that is left of its range."""
-        return next((each for each in self._revivable if partition in self.inside(each)), None)
-
-    @cached_property
-    def _revivable(self) -> list[Partition]:
-        return [
-            partition
-            for partition in where(self.topology.partitions, Partition.has_drop_orders)
-            if partition.state is PartitionState.DROPPED
-            and any(self._is_last_copy(partition, each) for each in self._by_partition[partition.id])
-            and all(self.needs_force(each) and not self.survivor(each) for each in self.inside(partition))
-        ]
+        for ancestor in self._dropped[partition.table]:
+            is_left = any(self._is_last_copy(ancestor, each) for each in self._by_partition[ancestor.id])
+            inside = self.inside(ancestor) if is_left else []
+            if partition in inside and all(self.needs_force(each) and not self.survivor(each) for each in inside):
+                return ancestor
+        return None
 
     def silent_nodes(self, partitions: Iterable[Partition]) -> set[int]:
         """Return the nodes of these partitions that neither answer nor are lost."""
@@ -181,7 +189,11 @@ class Remnants:
             return False
         remnants = self._kept(partition)
         is_full = {place.replica: not place.log_only for place in partition.replicas if place.node not in self.lost}
-        is_full.update((each.report.replica, not each.report.log_only) for each in remnants)
+        may_inherit = self.in_use(partition.parent) is not None
+        for report in (each.report for each in remnants):
+            is_full[report.replica] = not report.log_only and (
+                report.has_own_state or not report.lacks_state or may_inherit
+            )
         able = [each for each in remnants if each.membership.voters and (each.survives or each.report.log_only)]
         if able:
             membership = max(able, key=lambda each: each.log_end).membership
@@ -192,7 +204,7 @@ class Remnants:
         return not (is_majority(membership, is_full) and any(map(is_full.get, membership.replicas())))
 
     def survivor(self, partition: Partition) -> Remnant | None:
-        """Return the best survivor: the operator's choice, else an undamaged one, and then that with the newest log.
+        """Return the best survivor: an undamaged one, then the operator's choice, and then that with the newest log.
 
         If a descendant has none, a survivor that still has the items comes before one with a newer log.
         """
@@ -200,8 +212,7 @@ class Remnants:
         needs_items = any(map(self.lacks_items, filter(None, map(self.in_use, partition.children))))
 
         def rank(each: Remnant) -> tuple[object, ...]:
-            is_sound = each.report.trouble != ReplicaProblem.STRANDED
-            return each in forced, is_sound, needs_items and each.has_items, each.log_end, each.report.applied
+            return each.is_sound, each in forced, needs_items and each.has_items, each.log_end, each.report.applied
 
         return max((each for each in self.of(partition) if each.survives), key=rank, default=None)
 

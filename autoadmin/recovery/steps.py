@@ -8,9 +8,11 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from typing import Final
 
+import msgspec
 from msgspec.structs import replace
 
 from trizone.autoadmin.catalog.changes import Catalog, CatalogChange, in_one_change
+from trizone.autoadmin.catalog.key_changes import KeyChange, with_keys
 from trizone.autoadmin.catalog.record_changes import with_records
 from trizone.autoadmin.plans.situation import Situation
 from trizone.autoadmin.plans.view import View
@@ -19,7 +21,7 @@ from trizone.autoadmin.recovery.followers import with_broken_links, with_followe
 from trizone.autoadmin.recovery.indexes import with_rebuilt_indexes
 from trizone.autoadmin.recovery.orders import RecoveryOrders
 from trizone.autoadmin.recovery.plan import losses_of
-from trizone.autoadmin.recovery.presumption import given_up_nodes, leaves_no_choice
+from trizone.autoadmin.recovery.presumption import given_up_nodes, has_forced_ancestor, leaves_no_choice
 from trizone.autoadmin.recovery.remnants import Remnants
 from trizone.autoadmin.splits.outcomes import with_seals
 from trizone.cluster.catalog.recoveries import (
@@ -35,7 +37,7 @@ from trizone.cluster.catalog.recoveries import (
 )
 from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.features import Feature
-from trizone.dynamo.table import Table
+from trizone.dynamo.table import Table, TableKeys
 
 CHANGED_MAX: Final = 250
 """A step ends with the table that brings it to this many partitions, since every process applies it without a pause."""
@@ -65,13 +67,15 @@ def with_recovery_step(catalog: Catalog, situation: Situation, now: float) -> Ca
     if not known.nodes:
         return None
     presumed = {node for node in (*recovery.presumed, *given_up_nodes(known)) if not is_lost(topology, node)}
+    presumed.difference_update(known.nodes)
     silent = presumed & (health.silent.keys() | known.lost)
     presuming = Remnants(topology, reports, known.lost | silent) if silent else known
     decided = {table.id for table in known.tables() if silent and leaves_no_choice(presuming, table)}
     if silent and len(decided) == len(known.tables()):
         return with_recovery(catalog, silent, now)
     step = _Step(catalog, replace(recovery, presumed=tuple(sorted(presumed))), now)
-    decided &= {loss.table for loss in recovery.losses}
+    begun = {loss.table for loss in recovery.losses}
+    decided = {table for table in decided if table in begun or has_forced_ancestor(presuming, table)}
     for table in known.tables():
         if step.size < CHANGED_MAX:
             step.add(presuming if table.id in decided else known, table)
@@ -87,6 +91,17 @@ def _answering(situation: Situation) -> list[int]:
     return [seen.node for seen in live if seen.at >= since]
 
 
+def _forgotten_keys(remnants: Remnants, table: Table) -> TableKeys | None:
+    """Return the table's data keys, if a replica has one that the catalog has lost."""
+    known = table.encryption
+    for partition in remnants.partitions_of(table.id):
+        for encoded in filter(None, (each.report.newer_keys for each in remnants.of(partition))):
+            keys = msgspec.json.decode(encoded, type=TableKeys)
+            if known is None or (keys.id == known.id and len(keys.data_keys) > len(known.data_keys)):
+                return keys
+    return None
+
+
 class _Step:
     """Collects the orders, the indexes to rebuild and the report's entries of one step."""
 
@@ -96,13 +111,15 @@ class _Step:
         self._now = now
         self._orders = RecoveryOrders(catalog, recovery.number, now)
         self._lost_indexes: set[int] = set()
+        self._index_partitions = 0
+        self._keys: list[KeyChange] = []
         self._losses = {loss.partition: loss for loss in recovery.losses}
         self._rebuilt = {loss.name for loss in recovery.losses if loss.fate is Fate.REBUILT}
 
     @property
     def size(self) -> int:
         """Roughly the number of partitions that change."""
-        return len(self._orders) + len(self._lost_indexes)
+        return len(self._orders) + self._index_partitions
 
     def add(self, remnants: Remnants, table: Table) -> None:
         """Advance a table and its indexes."""
@@ -115,7 +132,10 @@ class _Step:
         }
         self._lost_indexes |= lost_indexes
         if lost_indexes or table.id in self._orders.rewound:
+            self._index_partitions += 2 * len(remnants.index_partitions(table))
             self._report(losses_of(remnants, table))
+        if (keys := _forgotten_keys(remnants, table)) is not None:
+            self._keys.append((table, keys, table.key_refusal))
 
     def _report(self, losses: Iterable[PartitionLoss]) -> None:
         """Add to the report. An index stands once, however often it is begun again."""
@@ -159,6 +179,7 @@ class _Step:
             self._catalog,
             lambda _: ordered,
             with_surviving_seals,
+            lambda after: with_keys(after, self._keys),
             lambda after: with_broken_links(after, orders.gaps, self._now),
             lambda after: with_rebuilt_indexes(after, situation, nodes, orders.rewound, self._lost_indexes),
             lambda after: with_records(after, RECOVERIES, {LAST: recovery}),

@@ -8,6 +8,7 @@ from typing import Final
 
 from trizone.cluster.catalog.recoveries import AHEAD, FORCE_ORDERS, ForceOrder
 from trizone.replication.membership import Member
+from trizone.storagenode.replicas.health import WHOLE, Damage
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.splits.coordinator import SplitCoordinator
@@ -47,9 +48,11 @@ class Forcing:
             replica.snapshots.forget_leader()
         elif replica.membership.version < order.version:
             _log.warning("partition %d goes on alone from position %d", hosted.partition_id, replica.last_position)
+            if hosted.health.faults - {Damage.SNAPSHOT} == {Damage.DIVERGED}:
+                hosted.set_health(WHOLE)  # the replicas from which it differed are gone
             member = Member(replica.replica, self._parts.identity.node)
             epoch, now = max(order.epoch, replica.epoch + AHEAD), self._parts.clock.boottime()
-            recovered = encode_recovered(RecoveredCommand(replica.commit, order.recovery, order.wall_ms))
+            recovered = encode_recovered(RecoveredCommand(replica.commit, order.round, order.wall_ms))
             hosted.perform(replica.reconfiguration.force(member, order.version, epoch, [recovered], now))
         elif order.repeats is not None:
             self._coordinator.consider(hosted)

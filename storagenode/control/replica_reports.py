@@ -9,6 +9,8 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 
+import msgspec
+
 from trizone.cluster.catalog.convert import split_to_wire
 from trizone.cluster.catalog.jobs import index_job_id
 from trizone.cluster.catalog.record_map import changed
@@ -16,6 +18,7 @@ from trizone.cluster.replica_problems import ReplicaProblem
 from trizone.cluster.runtime.clock import Clock
 from trizone.cluster.wire import node_pb2
 from trizone.dynamo.keys import HASH_SIZE
+from trizone.dynamo.table import TableKeys
 from trizone.replication.lease import NEVER
 from trizone.storagenode.feeds.propagation import Propagation
 from trizone.storagenode.replicas.directory import ReplicaDirectory
@@ -86,8 +89,17 @@ def replica_report(hosted: HostedReplica, filled: Iterable[int], sent: Mapping[b
         last_epoch=replica.log.last_epoch,
         pending_membership=b"" if replica.membership is membership else replica.membership.encode(),
         has_own_state=not replica.lacks_state or _is_restoring(hosted),
+        newer_keys=b"" if hosted.store.keys.record is None else _newer_keys(hosted, hosted.store.keys.record.keys),
         prepared=len(hosted.partition.items.marks.applied),
     )
+
+
+def _newer_keys(hosted: HostedReplica, keys: TableKeys) -> bytes:
+    """Return the replica's keys if the catalog lacks one of them. A recovery then takes them over."""
+    if (table := hosted.wanted_schema) is None:
+        return b""
+    known = len(table.encryption.data_keys) if table.encryption else 0
+    return msgspec.json.encode(keys) if len(keys.data_keys) > known else b""
 
 
 def _is_restoring(hosted: HostedReplica) -> bool:

@@ -53,6 +53,11 @@ def record_in(row: bytes) -> KeyRecord:
         raise StoreBroken("the row with the store's keys has another form") from error
 
 
+def _recency(record: KeyRecord) -> tuple[int, int]:
+    """Order the records of one set of keys. After a recovery, a higher version may at first have fewer keys."""
+    return len(record.keys.data_keys), record.schema_version
+
+
 class ReplicaKeys:
     """The newest keys that a replica knows from the catalog, its log or its store. All its stores share them.
 
@@ -83,7 +88,7 @@ class ReplicaKeys:
         """Adopt the first record, a newer one of the same set of keys, or with `replaces_others` another set's."""
         known = self.record
         if known is None or (
-            record.schema_version > known.schema_version if record.keys.id == known.keys.id else replaces_others
+            _recency(record) > _recency(known) if record.keys.id == known.keys.id else replaces_others
         ):
             self.record, self._encoded = record, layout.checked(msgspec.json.encode(record))
             self.refresh()

@@ -10,6 +10,7 @@ from collections.abc import Callable
 from typing import Final
 from weakref import WeakKeyDictionary
 
+from trizone.cluster.catalog.recoveries import force_order
 from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.features import Feature
 from trizone.cluster.runtime.clock import Clock
@@ -36,7 +37,7 @@ class ExpiryGuard:
         table = topology.table(hosted.table_id)
         if table is None or topology.required_level < Feature.HEALING_LINKS:
             return True
-        if went_back(table):
+        if went_back(table) or force_order(topology, hosted.partition_id):  # a child may have renewed its items
             return False
         others = [entry for entry in receiving_regions(table) if entry.state != "CREATING"]
         passed = [hosted.partition.roll_call.has_passed(entry.number) for entry in others]

@@ -17,7 +17,7 @@ from dataclasses import dataclass
 
 import msgspec
 
-from trizone.cluster.catalog.recoveries import AHEAD, last_recovery
+from trizone.cluster.catalog.recoveries import AHEAD, last_recovery, recovery_round
 from trizone.cluster.features import Feature
 from trizone.cluster.flush_counts import FlushCounts
 from trizone.cluster.runtime.disk import Disk
@@ -111,7 +111,9 @@ class StoppedNode:
             healths.pop(survivor.replica, None)
             epoch = survivor.epoch + AHEAD
             member, version = Member(survivor.replica, self.node), survivor.membership.version + AHEAD
-            recovered = RecoveredCommand(self._committed(survivor, stores), number, int(now * 1000))
+            recovered = RecoveredCommand(
+                self._committed(survivor, stores), recovery_round(topology, number), int(now * 1000)
+            )
             payloads = [encode_recovered(recovered)] if topology.required_level >= Feature.RECOVERIES else []
             self._log.append_hard_state(survivor.partition, HardState(epoch, survivor.replica))
             self._log.append_entries(

@@ -33,10 +33,10 @@ _ROW: Final = b"jumps"
 
 @dataclass(frozen=True, slots=True)
 class RecoveredCommand:
-    """Follows a survivor's last entry. `recovery` counts the cluster's recoveries."""
+    """Follows a survivor's last entry. `round` rises with the cluster's recoveries."""
 
     committed: int
-    recovery: int
+    round: int
     wall_ms: int
 
 
@@ -61,7 +61,7 @@ def decode_recovered(payload: bytes) -> RecoveredCommand:
 def add_jump(command: RecoveredCommand, store: StoreRows, batch: WriteBatch) -> None:
     """Add the entry's jump to the batch."""
     jumps = _jumps(store, batch)
-    offset = max(command.recovery * STREAM_JUMP, (jumps[-1].offset if jumps else 0) + STREAM_JUMP)
+    offset = max(command.round * STREAM_JUMP, (jumps[-1].offset if jumps else 0) + STREAM_JUMP)
     kept = [each for each in jumps if each.after < command.committed]
     batch.meta[_ROW] = layout.checked(msgspec.msgpack.encode([*kept, Jump(command.committed, offset, command.wall_ms)]))
 

@@ -35,7 +35,7 @@ def draw_disaster(seed):
     random = Random(f"{seed}/disaster")
     offline = random.random() < 0.25
     zones = (1, 1, 1) if offline else random.choice(((1, 1, 1), (1, 1, 1), (2, 1, 1), (2, 2, 1), (3, 1, 1)))
-    auto_admins = 1 if offline else random.choice((1, 1))
+    auto_admins = 1 if offline else random.choice((1, 3))
     return DisasterPlan(zones, auto_admins, offline, in_memory=random.random() < 0.75, encrypted=random.random() < 0.2)
 
 
@@ -100,6 +100,8 @@ class _Run:
                 for other in site.nodes("b", "c"):
                     site.cluster.network.cut(node.name, other.name)
             await asyncio.sleep(0.3)
+        if self.plan.auto_admins == 3 and random.random() < 0.5:
+            await site.cluster.auto_admins[0].crash()
         comes_back = random.random() < 0.5
         if not comes_back:  # otherwise it may rightly give up replicas
             site.note_items(site.nodes(away))
@@ -110,15 +112,25 @@ class _Run:
         if comes_back:
             await site.start_survivors()
             await asyncio.sleep(random.uniform(0, 0.5))
-        await site.lose(first)
+        await self.lose(first)
         await asyncio.sleep(random.uniform(0, 2))
-        await site.lose(second)
+        await self.lose(second)
+
+    async def lose(self, zone):
+        """Of three members of auto-admin, each zone has one."""
+        await self.site.lose(zone)
+        if self.plan.auto_admins == 3:
+            member = self.site.cluster.auto_admins["abc".index(zone)]
+            await member.crash()
+            member.lose_disk()
 
     async def recover(self):
         site, random = self.site, self.random
         if self.plan.offline:
             await site.recover(offline=True)
             return
+        if site.cluster.auto_admins[0].down:
+            site.cluster.auto_admins[0].start()
         await site.order_recovery()
         for _ in range(random.choice((0, 1, 2))):
             await asyncio.sleep(random.uniform(0, 2.5))
@@ -159,9 +171,9 @@ class _Run:
         if len(site.consumers) < TABLES_MAX and random.random() < 0.25:
             self.tally.faults["new table"] += 1
             await site.create(f"table-{len(site.consumers)}")
-        else:
+        elif site.topology.table_named(table := self.table()):
             self.tally.faults["split"] += 1
-            await site.order_split(random.choice(site.partitions(self.table(), index=random.random() < 0.2)))
+            await site.order_split(random.choice(site.partitions(table, index=random.random() < 0.2)))
 
     async def consume(self):
         await self.site.consumers[self.table()].step()

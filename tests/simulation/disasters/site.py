@@ -12,15 +12,15 @@ from tests.simulation.checkers.replicas import converged, describe, replicas_of
 from tests.simulation.disasters.consumer import LastingConsumer
 from tests.simulation.faults.splits import order_split
 from tests.simulation.harness.client import SimulatedClient
-from tests.simulation.harness.cluster import SimulatedCluster
+from tests.simulation.harness.cluster import CLUSTER_ID, SimulatedCluster
 from tests.simulation.harness.noticed import noticed_errors
 from tests.simulation.harness.shape import Shape
 from tests.simulation.harness.splitting_table import ATTRIBUTES, INDEX, STREAM
 from tests.support.simulated.machine import SimulatedClock, true_time
 from tests.support.simulated.virtual_loop import run_virtual
 from tests.support.waiting import until
-from trizone.autoadmin.recovery.beginning import with_recovery
-from trizone.cluster.catalog.recoveries import last_recovery
+from trizone.cluster.catalog.recoveries import is_lost, last_recovery
+from trizone.cluster.clients.recovery import recover_cluster
 from trizone.cluster.identity.set_aside import PREFIX
 from trizone.dynamo import codec
 from trizone.dynamo.values import load
@@ -144,13 +144,18 @@ class DisasterSite:
         assert await until(lambda: all(node.node.address for node in self.survivors))
 
     async def order_recovery(self):
-        """Begin a recovery, as `trizone cluster recover --unsafe` does."""
+        """Run `trizone cluster recover --unsafe`, and interrupt it once the recovery has begun."""
         await self.start_survivors()
         await asyncio.sleep(4)
         self.note_items(self.survivors)
-        await self.cluster.auto_admin.service._control.change(
-            lambda c: with_recovery(c, set(self.lost.values()), true_time())
+        cluster, names = self.cluster, [node.name for node in self.lost]
+        addresses = cluster.auto_admin_addresses, cluster.node_addresses
+        transport = cluster.network.transport("operator")
+        command = asyncio.ensure_future(recover_cluster(transport, CLUSTER_ID, *addresses, nodes=names, unsafe=True))
+        assert await until(
+            lambda: command.done() or all(is_lost(self.topology, id_) for id_ in self.lost.values()), RECOVERS_S
         )
+        assert command.cancel(), command.exception()
 
     async def force_offline(self, node, only=None):
         """Stop the node and force its replicas, as `trizone node recover --unsafe` does."""
@@ -202,14 +207,14 @@ class DisasterSite:
             missing = {id_: n for id_, n in kept.items() if found.get(id_, 0) < n}
             assert not missing, f"{table} lacks what a survivor had: {missing}"
             written = await self.put(ids, table)
-            await self._check_index(table)
+            await self.check_index(table)
             if (consumer := self.consumers.get(table)) is not None:
                 await consumer.drain(40)
                 assert not consumer.wrong, consumer.wrong[0]
                 assert written <= consumer.seen, f"the consumer of {table} skips {written - consumer.seen}"
         assert await until(self._has_no_marks, step=0.2), "a transaction stays prepared"
 
-    async def _check_index(self, table):
+    async def check_index(self, table):
         async def is_equal():
             return await self.scan(table) == await self.scan(table, IndexName=INDEX["IndexName"])
 

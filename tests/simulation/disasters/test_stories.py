@@ -19,6 +19,7 @@ from trizone.cluster.catalog.topology import MembershipChange, PartitionState
 from trizone.cluster.requests.partition_map import PartitionMap
 from trizone.storagenode.control.forcing import Forcing
 from trizone.storagenode.replicas.last_copies import LastCopies
+from trizone.storagenode.splits.children import Children
 from trizone.storagenode.splits.coordinator import SplitCoordinator
 from trizone.storagenode.splits.sealing import Sealing
 from trizone.storagenode.state.applying import WriteBatchBuilder
@@ -87,7 +88,7 @@ def test_an_index_follows_its_table_from_another_survivor(index_lags):
         (node,) = [node for node in site.nodes("a") if node.node.hosted(lagging.id)]
         await lag(site, node.name)
         await site.put(range(10, 40))
-        assert len(await site.scan(IndexName="by-group")) == 40
+        await site.check_index(TABLE)
         await asyncio.sleep(0.1)  # the third replica gets its entries later
         await site.lose("b", "c")
         await site.recover(offline=True)
@@ -147,6 +148,55 @@ async def a_survivor_is_silent(site):
     await site.check()
 
 
+async def a_sealed_parent_has_a_child_that_was_moved_away(site):
+    """Node a applies the seal but opens no child. The left one moves to the surviving zone, the right to a lost one."""
+    written = await site.put(range(20))
+    (parent,) = site.partitions()
+    node, open_ = site.nodes("node-a")[0].node, Children.open
+
+    async def open_elsewhere(children, hosted, seal):
+        await (asyncio.Future() if hosted is node.hosted(parent.id) else open_(children, hosted, seal))
+
+    with patch.object(Children, "open", open_elsewhere):
+        await site.split(parent)
+        await asyncio.sleep(0.5)
+        await site.stop("node-a")
+    left, right = site.partitions()
+    await move(site, left, "node-a", "node-a2")
+    await move(site, right, "node-a", "node-b2")
+    await site.lose("b", "c")
+    await site.recover()
+    assert await site.scan() == sorted(written)
+
+
+def test_a_sealed_parent_supplies_a_child_that_was_moved_away():
+    tell(a_sealed_parent_has_a_child_that_was_moved_away, zones=(2, 2, 1))
+
+
+def test_a_data_key_that_only_the_survivor_has_is_kept():
+    async def story(site):
+        admin = site.cluster.auto_admin
+        await site.put(range(5))
+        await asyncio.sleep(0.5)  # the node saves its catalog
+        site.cluster.network.cut("node-a", admin.name)
+        site.nodes("a")[0].hand_over_all()
+        await site.call("UpdateTable", SSESpecification={"Enabled": True, "SSEType": "KMS"})
+        assert await until(lambda: len(site.nodes("a")[0].hosted_of(TABLE)[0].store.keys.record.keys.data_keys) == 2)
+        written = await site.put(range(20))
+        await asyncio.sleep(0.5)
+        await site.lose("b", "c")
+        await site.stop("a")
+        await admin.crash()
+        admin.lose_disk()
+        site.cluster.network.mend()
+        admin.start()
+        await site.recover()
+        assert await site.scan() == sorted(written)
+        assert len(site.topology.table_named(TABLE).encryption.data_keys) == 3  # the former master key adds one
+
+    tell(story, encrypted=True)
+
+
 @pytest.mark.parametrize("story", [one_child_survives, a_majority_is_left_alone, a_survivor_is_silent])
 def test_with_two_nodes_in_the_zone(story):
     tell(story, zones=(2, 1, 1))
@@ -165,6 +215,7 @@ async def its_last_entries_were_replaced(site):
     for id_ in range(100, 110):
         site.cluster.start_work(site.client.call_once("PutItem", site.next_put(id_)))
         await asyncio.sleep(0.01)
+    await asyncio.sleep(0.2)  # its log is flushed
     await site.stop("a")
     await site.cluster.routers[0].crash()
     site.cluster.network.mend()
@@ -251,7 +302,7 @@ async def the_lost_nodes_were_only_cut_off(site):
     await site.put(range(40))
     for node in site.nodes("b", "c"):
         site.lost[node], node.may_be_refused = node.node.identity.node, True
-        for other in ("node-a", "auto-admin", "router-1"):
+        for other in ("node-a", "auto-admin", "router-1", "operator"):
             site.cluster.network.cut(node.name, other)
     await site.recover()
     site.cluster.network.mend()

@@ -85,7 +85,7 @@ class ForceOrder(msgspec.Struct, frozen=True, omit_defaults=True):
     replica: int
     version: int
     epoch: int
-    recovery: int
+    round: int
     wall_ms: int
     repeats: RepeatedSplit | None = None
 
@@ -101,6 +101,11 @@ LOST: Final = RecordKind("lost", int)
 def last_recovery(topology: Topology) -> ClusterRecovery | None:
     """Return the running recovery, or else the last one."""
     return RECOVERIES.get(topology.records, LAST)
+
+
+def recovery_round(topology: Topology, number: int) -> int:
+    """Return a count that rises with each recovery, and whenever the one of this number gives up more nodes."""
+    return number + len(topology.records.get(LOST.name, ()))
 
 
 def leaves_one_zone(topology: Topology) -> bool:
