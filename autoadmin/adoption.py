@@ -114,7 +114,8 @@ class Adoption:
                 found.append(
                     "Auto-admin has lost its catalog, and adopts the newest copy once all storage nodes of two zones "
                     f"have answered. It waits for {listed([place.name for place in missing])}. If their disks are "
-                    f"lost, run `trizone node adopt {holder} --unsafe`, which gives up what only they knew."
+                    "lost, name them to `trizone cluster recover`. To go on while they are down, run "
+                    f"`trizone node adopt {holder} --unsafe`, which gives up what only they knew."
                 )
         elif self.needed:
             names = listed([report.node.name for report in self._rivals.values()])

@@ -21,6 +21,7 @@ def why_no_leader(own: MemberInfo, others: Mapping[str, MemberInfo | None]) -> s
     if not poll.can_elect:
         return (
             "a majority of the members lost their state. Bring a lost disk back, or stop all members, move the folder "
-            "`state` out of the data directory of every member, and start them again (see docs/running/operations.md)."
+            "`state` out of the data directory of every member, and start them again. If storage nodes are lost too, "
+            "run `trizone cluster recover` instead (see docs/running/disasters.md)."
         )
     return "all members answer, but no election succeeds. Check their logs for full or slow disks."

@@ -1,4 +1,4 @@
-"""Procedures of docs/running/operations.md for lost and removed members, on real processes."""
+"""The manual's procedures for lost and removed members, on real processes."""
 
 from __future__ import annotations
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import argparse
 import asyncio
 import sys
+import textwrap
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Final
@@ -22,6 +23,7 @@ from trizone.toolkit.client.operator_access import operator_transport
 from trizone.toolkit.client.router_client import client_error
 from trizone.toolkit.terminal.text import counted, print_table, printable
 
+WIDTH: Final = 120
 LINES_SHOWN: Final = 20
 NAMES_SHOWN: Final = 8
 _RISKS: Final = {
@@ -145,7 +147,7 @@ class RecoveryPrinter:
         every = list(lines)
         shown = every if self._details else every[:NAMES_SHOWN]
         for line in shown:
-            print(printable(line))
+            print(textwrap.fill(printable(line), WIDTH, break_long_words=False, break_on_hyphens=False))
         if len(every) > len(shown):
             print(f"--details shows {len(every) - len(shown):,} more of these.")
 
