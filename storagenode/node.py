@@ -47,7 +47,6 @@ from trizone.replication.timing import Timing
 from trizone.storagenode.capacity.reporter import UsageReporter
 from trizone.storagenode.connections.load import ServingLoad
 from trizone.storagenode.control.admin_session import AdminSession
-from trizone.storagenode.control.catalog_copy import load_catalog
 from trizone.storagenode.control.catalog_updates import CatalogUpdates
 from trizone.storagenode.control.catalog_writer import CatalogWriter
 from trizone.storagenode.control.identity_guard import IdentityGuard
@@ -101,6 +100,7 @@ from trizone.storagenode.starting import open_log, when_there_is_room
 from trizone.storagenode.state.locked import committed_seal
 from trizone.storagenode.state.stale_reads import StaleReads
 from trizone.storagenode.storage import stop_files
+from trizone.storagenode.storage.catalog_copy import load_catalog
 from trizone.storagenode.storage.snapshot_folder import SnapshotFolder
 from trizone.storagenode.upkeep.encrypting import Encrypting
 from trizone.storagenode.upkeep.load_checks import LoadChecks

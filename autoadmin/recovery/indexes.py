@@ -15,9 +15,9 @@ from trizone.dynamo.table import Table
 
 
 def with_rebuilt_indexes(
-    catalog: Catalog, situation: Situation, nodes: Collection[int], rewound: Set[int], lost_indexes: Collection[int]
+    catalog: Catalog, situation: Situation, rewound: Set[int], lost_indexes: Collection[int]
 ) -> CatalogChange | None:
-    """Give a new table on these nodes to each index of the `rewound` tables, and to each of the `lost_indexes`.
+    """Give a new table to each index of the `rewound` tables, and to each of the `lost_indexes`.
 
     An ordinary backfill then builds them. The schema's version jumps, since a survivor's log may have a version that
     the catalog has lost.
@@ -35,7 +35,7 @@ def with_rebuilt_indexes(
     ]
     new = NewTables(catalog)
     renamed = {index: new.take_id() for index in old}
-    nodes = situation.healthy.intersection(nodes) or nodes
+    nodes = situation.healthy or situation.health.live
     counts = [len(topology.partitions_of(index)) for index in old]
     places = dict(
         zip(renamed.values(), place_in_any_zones(topology, nodes, counts, situation.rules.leaders), strict=True)

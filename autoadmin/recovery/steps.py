@@ -15,7 +15,7 @@ from trizone.autoadmin.catalog.changes import Catalog, CatalogChange, in_one_cha
 from trizone.autoadmin.catalog.key_changes import KeyChange, with_keys
 from trizone.autoadmin.catalog.record_changes import with_records
 from trizone.autoadmin.plans.situation import Situation
-from trizone.autoadmin.plans.view import View
+from trizone.autoadmin.plans.view import SILENT_SECONDS, View
 from trizone.autoadmin.recovery.beginning import running_or_next, with_recovery
 from trizone.autoadmin.recovery.followers import with_broken_links, with_followers
 from trizone.autoadmin.recovery.indexes import with_rebuilt_indexes
@@ -33,7 +33,7 @@ from trizone.cluster.catalog.recoveries import (
     PartitionLoss,
     is_being_recovered,
     is_lost,
-    last_recovery,
+    running_recovery,
 )
 from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.features import Feature
@@ -47,7 +47,7 @@ NOT_UPGRADED: Final = "All remaining processes must run a version of Trizone tha
 
 def is_due(topology: Topology, view: View) -> bool:
     """Return whether a recovery runs, or a leader shows that `trizone node recover` was used."""
-    if (last := last_recovery(topology)) is not None and not last.ended:
+    if running_recovery(topology) is not None:
         return True
     for seen in view.nodes.values():
         for partition, leader in seen.leads.items():
@@ -62,10 +62,15 @@ def with_recovery_step(catalog: Catalog, situation: Situation, now: float) -> Ca
     recovery = running_or_next(topology, now)
     if topology.required_level < Feature.RECOVERIES:
         return with_records(catalog, RECOVERIES, {LAST: replace(recovery, waiting=(NOT_UPGRADED,))})
-    reports = {node: situation.seen.nodes[node].replicas.values() for node in _answering(situation)}
+    reports = {node: situation.seen.nodes[node].replicas.values() for node in health.live}
     known = Remnants(topology, reports, topology.former_nodes.keys())
     if not known.nodes:
         return None
+    if running_recovery(topology) is None:
+        is_forced = any(map(known.forced_offline, known.partitions_of(*topology.tables)))
+        return with_records(catalog, RECOVERIES, {LAST: recovery}) if is_forced else None
+    if not recovery.lost and 0 <= now - recovery.started < SILENT_SECONDS:
+        return None  # a node that died just before the command still counts as live
     presumed = {node for node in (*recovery.presumed, *given_up_nodes(known)) if not is_lost(topology, node)}
     presumed.difference_update(known.nodes)
     silent = presumed & (health.silent.keys() | known.lost)
@@ -81,14 +86,7 @@ def with_recovery_step(catalog: Catalog, situation: Situation, now: float) -> Ca
             step.add(presuming if table.id in decided else known, table)
     # A node that has yet to report may show more to do, and one that has yet to fall silent may be presumed lost.
     is_informed = all(node in reports or node in health.silent or node in health.hung for node in topology.nodes)
-    return step.change(situation, known.nodes, may_end=is_informed)
-
-
-def _answering(situation: Situation) -> list[int]:
-    """Return the live nodes that have reported since the last one connected, which may be a forced survivor."""
-    live = [situation.seen.nodes[node] for node in situation.health.live]
-    since = max((seen.since for seen in live), default=0.0)
-    return [seen.node for seen in live if seen.at >= since]
+    return step.change(situation, may_end=is_informed)
 
 
 def _forgotten_keys(remnants: Remnants, table: Table) -> TableKeys | None:
@@ -151,7 +149,7 @@ class _Step:
                 if index.status != "ACTIVE" and (name := f"{record.table.name}/{index.name}") in self._rebuilt:
                     yield f"Index {name} is being rebuilt."
 
-    def change(self, situation: Situation, nodes: list[int], *, may_end: bool) -> CatalogChange | None:
+    def change(self, situation: Situation, *, may_end: bool) -> CatalogChange | None:
         """Return the whole step as one change. With nothing to do or wait for, it ends the recovery."""
         orders, ordered = self._orders, self._orders.change()
         if ordered and orders.set_back:
@@ -159,13 +157,10 @@ class _Step:
         waiting = list(dict.fromkeys((*orders.waiting, *self._backfills())))
         if len(waiting) > WAITING_MAX:
             waiting[WAITING_MAX:] = [f"{len(waiting) - WAITING_MAX:,} more are waiting."]
-        last_number = last.number if (last := last_recovery(self._catalog.topology)) else 0
-        is_idle = not (ordered or waiting or self._lost_indexes)
-        if is_idle and last_number != self._recovery.number:
-            return None  # the forced replica's node has fallen silent before anything began
+        is_done = may_end and not (ordered or waiting or self._lost_indexes)
         recovery = replace(
             self._recovery,
-            ended=self._now if is_idle and may_end else 0.0,
+            ended=self._now if is_done else 0.0,
             losses=tuple(self._losses.values()),
             waiting=tuple(waiting),
         )
@@ -181,6 +176,6 @@ class _Step:
             with_surviving_seals,
             lambda after: with_keys(after, self._keys),
             lambda after: with_broken_links(after, orders.gaps, self._now),
-            lambda after: with_rebuilt_indexes(after, situation, nodes, orders.rewound, self._lost_indexes),
+            lambda after: with_rebuilt_indexes(after, situation, orders.rewound, self._lost_indexes),
             lambda after: with_records(after, RECOVERIES, {LAST: recovery}),
         )

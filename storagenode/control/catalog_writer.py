@@ -10,8 +10,8 @@ from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.runtime.clock import Clock
 from trizone.cluster.runtime.disk import FULL_ERRORS, Disk
 from trizone.cluster.runtime.executor import BlockingExecutor
-from trizone.storagenode.control.catalog_copy import save_catalog
 from trizone.storagenode.space.disk_space import RETRY_SECONDS, DiskSpace
+from trizone.storagenode.storage.catalog_copy import save_catalog
 
 SAVE_PAUSES = 5
 SAVE_PAUSE_MAX = 0.5

@@ -25,13 +25,13 @@ from trizone.cluster.runtime.files import read_file
 from trizone.replication.effects import HardState
 from trizone.replication.membership import Member, Membership
 from trizone.replication.reconfiguration import forced_entries
-from trizone.storagenode.control.catalog_copy import load_catalog
 from trizone.storagenode.core.identity import FILE_NAME, Identity
 from trizone.storagenode.log.node_log import NodeLog, RecoveredReplica
 from trizone.storagenode.log.segments import has_log
 from trizone.storagenode.replicas.health_file import load_healths, save_healths
 from trizone.storagenode.state.changes.stream_jumps import RecoveredCommand, encode_recovered
 from trizone.storagenode.storage import stop_files
+from trizone.storagenode.storage.catalog_copy import load_catalog
 from trizone.storagenode.storage.snapshot_folder import SnapshotFolder
 from trizone.storagenode.storage.snapshot_recovery import founding_membership, log_summary
 from trizone.storagenode.storage.stop_files import LastStop

@@ -18,7 +18,7 @@ from trizone.cluster.runtime.local_disk import LocalDisk
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.keys import partition_hash
 from trizone.dynamo.values import dump
-from trizone.storagenode.control.catalog_copy import load_catalog
+from trizone.storagenode.storage.catalog_copy import load_catalog
 from trizone.toolkit.client import connect
 from trizone.toolkit.client.operator_access import operator_security
 from trizone.toolkit.local.data_directory import DataDirectory

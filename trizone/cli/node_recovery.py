@@ -24,10 +24,10 @@ from trizone.cluster.features import Feature
 from trizone.cluster.runtime.local_disk import LocalDisk
 from trizone.cluster.settings import StorageNodeSettings
 from trizone.errors import CommandError
-from trizone.storagenode.control.catalog_copy import load_catalog
 from trizone.storagenode.core.identity import IdentityError, accept_loss
 from trizone.storagenode.core.log_errors import LogError
 from trizone.storagenode.data_folder import FolderError, take_folder
+from trizone.storagenode.storage.catalog_copy import load_catalog
 from trizone.storagenode.storage.lmdb_stores import LmdbStores
 from trizone.storagenode.storage.store import StoreError
 from trizone.storagenode.upkeep.unsafe_recovery import RecoveryRefused, StoppedNode, Survivor, risk

@@ -40,7 +40,7 @@ class RecoveredCommand:
     wall_ms: int
 
 
-class Jump(NamedTuple):
+class StreamJump(NamedTuple):
     """Log positions above `after` are shown with this `offset`, up to the next jump."""
 
     after: int
@@ -63,7 +63,9 @@ def add_jump(command: RecoveredCommand, store: StoreRows, batch: WriteBatch) -> 
     jumps = _jumps(store, batch)
     offset = max(command.round * STREAM_JUMP, (jumps[-1].offset if jumps else 0) + STREAM_JUMP)
     kept = [each for each in jumps if each.after < command.committed]
-    batch.meta[_ROW] = layout.checked(msgspec.msgpack.encode([*kept, Jump(command.committed, offset, command.wall_ms)]))
+    batch.meta[_ROW] = layout.checked(
+        msgspec.msgpack.encode([*kept, StreamJump(command.committed, offset, command.wall_ms)])
+    )
 
 
 def recovered_ms(store: StoreRows, batch: WriteBatch) -> int:
@@ -117,6 +119,6 @@ def in_shown_positions(store: StoreRows, reply: storage_pb2.StreamReply) -> stor
     return reply
 
 
-def _jumps(store: StoreRows, batch: WriteBatch | None = None) -> list[Jump]:
+def _jumps(store: StoreRows, batch: WriteBatch | None = None) -> list[StreamJump]:
     value = (batch and batch.meta.get(_ROW)) or store.meta(_ROW)
-    return msgspec.msgpack.decode(layout.unchecked(value), type=list[Jump]) if value else []
+    return msgspec.msgpack.decode(layout.unchecked(value), type=list[StreamJump]) if value else []

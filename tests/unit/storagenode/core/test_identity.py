@@ -10,8 +10,8 @@ from tests.support.simulated.disk import SimulatedDisk
 from tests.support.simulated.machine import SeededRandom
 from trizone.cluster.catalog.topology import CatalogUpdate, NodePlace, Topology
 from trizone.cluster.runtime.files import read_file, replace_file
-from trizone.storagenode.control.catalog_copy import load_catalog, save_catalog
 from trizone.storagenode.core.identity import FILE_NAME, DowngradeGuard, IdentityError, start_identity
+from trizone.storagenode.storage.catalog_copy import load_catalog, save_catalog
 
 
 def test_a_node_keeps_its_id_and_counts_its_starts() -> None:
