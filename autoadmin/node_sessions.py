@@ -23,6 +23,7 @@ from trizone.autoadmin.executor import Control
 from trizone.autoadmin.foreign_peers import ForeignPeers
 from trizone.autoadmin.levels import Levels
 from trizone.autoadmin.node_attester import NodeAttester
+from trizone.autoadmin.recovery.beginning import is_of_lost_branch, with_unknown_lost_node
 from trizone.autoadmin.splits.service import SplitControl
 from trizone.cluster.catalog.convert import node_from_wire
 from trizone.cluster.clients.admin import RESUME_WINDOW_S
@@ -75,6 +76,8 @@ class NodeSessions:
         if first.unchanged or first.partial:
             return  # the full report was lost; the next session sends it again
         node = first.node.node
+        if node not in self._control.topology.former_nodes and is_of_lost_branch(self._control.topology, first):
+            await self._control.change(partial(with_unknown_lost_node, place=node_from_wire(first.node)))
         if node in self._control.topology.former_nodes:
             await self._tell_removed(first, stream)
             return

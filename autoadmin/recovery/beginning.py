@@ -2,15 +2,17 @@
 
 from __future__ import annotations
 
+import dataclasses
 from collections.abc import Set
 
 from msgspec.structs import replace
 
-from trizone.autoadmin.catalog.changes import Catalog, CatalogChange
+from trizone.autoadmin.catalog.changes import Catalog, CatalogChange, next_change
 from trizone.autoadmin.catalog.membership import without_nodes
 from trizone.autoadmin.catalog.record_changes import with_records
 from trizone.cluster.catalog.recoveries import LAST, LOST, RECOVERIES, ClusterRecovery, is_lost, last_recovery
-from trizone.cluster.catalog.topology import Topology
+from trizone.cluster.catalog.topology import NodePlace, Topology
+from trizone.cluster.wire import node_pb2
 
 
 def with_recovery(catalog: Catalog, lost: Set[int], now: float) -> CatalogChange | None:
@@ -23,6 +25,21 @@ def with_recovery(catalog: Catalog, lost: Set[int], now: float) -> CatalogChange
     recovery = replace(recovery, lost=(*recovery.lost, *new), presumed=presumed)
     change = with_records(catalog, LOST, {str(node): recovery.number for node in new}, without_nodes(catalog, new))
     return with_records(catalog, RECOVERIES, {LAST: recovery}, change)
+
+
+def is_of_lost_branch(topology: Topology, report: node_pb2.Report) -> bool:
+    """Return whether only the lost members of auto-admin knew this node, so that no operator could name it."""
+    is_unknown = report.node.node not in topology.nodes and report.history == topology.history.id
+    return is_unknown and bool(report.replicas) and 0 < report.catalog_epoch < topology.history.recovered
+
+
+def with_unknown_lost_node(catalog: Catalog, place: NodePlace) -> CatalogChange | None:
+    """Record a node of the lost branch as given up by the last recovery."""
+    last = last_recovery(catalog.topology)
+    removed = dataclasses.replace(place, removed=True, version=catalog.topology.version + 1)
+    return with_records(
+        catalog, LOST, {str(place.id): last.number if last else 0}, next_change(catalog, nodes=(removed,))
+    )
 
 
 def running_or_next(topology: Topology, now: float) -> ClusterRecovery:

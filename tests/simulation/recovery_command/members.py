@@ -83,9 +83,11 @@ async def only_the_router_knows_the_lost_branch(site):
 
 
 @three_members
-async def a_node_that_joined_on_the_lost_branch_follows(site):
+async def a_node_that_joined_on_the_lost_branch_sets_its_data_aside(site):
     await site.stop(site.admin, site.a)
-    late = site.add_node("late", site.a.zone)
+    late = site.add_node("late", site.b.zone)
+    late.may_be_refused = True
+    assert await until(lambda: len(site.topology.nodes) == 4)
     await site.create("unknown")
     await _lose_two_zones(site)
     site.network.cut(site.admin.name, late.name)
@@ -94,8 +96,27 @@ async def a_node_that_joined_on_the_lost_branch_follows(site):
     await recover(site, *LOST)
     assert late.node.topology.table_named("unknown")
     site.network.mend()
-    assert await until(lambda: late.node.topology.at == site.topology.at, 30)
+    assert await until(lambda: "set-aside-1" in late.refusal, 30)
     assert site.topology.table_names() == ["items"]
+
+
+@three_members
+async def a_zone_that_was_given_up_cannot_evict_the_one_that_replaced_it(site):
+    second, _ = await _lose_two_zones(site)
+    await recover(site, *LOST)
+    await site.stop(site.admin, site.a)
+    second.start()
+    site.b.start()
+    await site.stop(site.router)
+    await recover(site, "node-a", "node-c")
+    site.a.may_be_refused = True
+    site.a.start()
+    await _return_and_give_up(site, [site.admin])
+    assert await until(lambda: "set-aside-1" in site.a.refusal)
+    site.router.start()
+    assert await until(lambda: site.router.ready)
+    assert second.service.serving
+    await serves(site)
 
 
 async def the_only_member_is_replaced_by_an_empty_one(site):

@@ -100,11 +100,18 @@ async def recover_cluster(
     request = admin_pb2.RecoveryRequest(cluster_id=cluster_id, nodes=nodes, zones=zones, seeds=seeds)
     client = _RecoveryClient(transport, auto_admins, request)
     plans: list[RecoveryReport] = []
+    loop = asyncio.get_running_loop()
+    began = loop.time()
 
     async def start() -> RecoveryReport:
         member, plan = await client.plan()
         if not unsafe or plan.state != "planned":
             return plan
+        if plans and not _given_up(plan) <= _given_up(plans[0]):
+            raise RecoveryRefusedError("More processes have fallen silent since the plan was shown. Check it again.")
+        if _given_up(plan) and not plan.lost_nodes and loop.time() - began < LONG_PATIENCE_S:
+            reason = "Auto-admin has lost its majority during the recovery. Its silent members are given up soon."
+            raise RecoveryRefusedError(reason, 2 * LONG_PATIENCE_S)
         if plan not in plans:
             plans.append(plan)
             on_plan(plan)
@@ -118,6 +125,11 @@ async def recover_cluster(
     if plans:
         return msgspec.structs.replace(report, takeover=plans[-1].takeover, archived=plans[-1].archived)
     return report
+
+
+def _given_up(plan: RecoveryReport) -> set[int | str]:
+    """Return the nodes and the members of auto-admin that a plan gives up."""
+    return {*(node.id for node in plan.lost_nodes), *(plan.takeover.lost_members if plan.takeover else ())}
 
 
 async def _patiently(

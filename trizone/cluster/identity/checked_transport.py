@@ -92,7 +92,9 @@ class CheckedTransport:
         # All processes of a fork or a launch check envelopes, so one that does not may be the copy's original.
         must_be_checked = bool(own.fork or (own.launch and not method.startswith(REGIONS)))
         lost = lost_members(self.topology()) if server_role(method) == AUTO_ADMIN else ()
-        return Envelope(to.node, to.region, own, must_be_checked, lost)
+        return Envelope(
+            to.node, to.region, own, must_be_checked, lost, self.topology().history.recovered if lost else 0
+        )
 
     def _refused(self, method: str, error: CallRefusedError) -> None:
         self.refusals.add(error)
@@ -104,18 +106,23 @@ class CheckedTransport:
                 self._check_older_caller(method)
                 return
             rules.check_envelope(self.introduction(), method, envelope, self._name_of)
-            if self._own.member in envelope.lost_members:  # it may reach nobody else who knows
-                self.on_refused(method, rules.lost_refusal(envelope.sender, self._own))
-                finding = "its call is for a member that no recovery has given up"
-                raise rules.refusal(rules.RefusalCause.WRONG_PEER, self._own, envelope.sender, finding)
             if envelope.sender is not None and envelope.sender.role != OPERATOR:
                 if not method.startswith(REGIONS):
                     self.check_not_lost(envelope.sender)
+                if self._own.member in envelope.lost_members:
+                    raise self._learn_of_own_loss(method, envelope)
                 for check in self.checks:
                     await check(method, envelope.sender)
         except CallRefusedError as error:
             self.refusals.add(error)
             raise
+
+    def _learn_of_own_loss(self, method: str, envelope: Envelope) -> CallRefusedError:
+        """Return the refusal of a caller that counts this member as lost, and believe it if its takeover is later."""
+        if envelope.recovered > self.topology().history.recovered:
+            self.on_refused(method, rules.lost_refusal(envelope.sender, self._own))
+        finding = "its catalog has given this member up, so it must be restarted if this member is to go on"
+        return rules.refusal(rules.RefusalCause.WRONG_PEER, self._own, envelope.sender, finding)
 
     def _check_older_caller(self, method: str) -> None:
         """Keep older releases from the data once the cluster has none. Their commands may still ask for the status."""

@@ -52,6 +52,8 @@ class Envelope(msgspec.Struct, frozen=True, omit_defaults=True):
     """Whether a receiver that is too old to read envelopes must not serve the call."""
     lost_members: tuple[int, ...] = ()
     """The members of auto-admin that a recovery has given up. They must not serve the call."""
+    recovered: int = 0
+    """With those: the catalog's epoch of the last takeover that the caller knows."""
 
 
 ANY_PEER: Final = Envelope()
