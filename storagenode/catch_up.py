@@ -45,6 +45,8 @@ def _will_serve_later(hosted: HostedReplica) -> bool:
     The restart must wait for such keys: while that service is unreachable, the next node may be the last that has
     them in memory.
     """
+    if hosted.is_halted:  # it must not hold up the restart that brings mended code
+        return False
     if ReplicaState.RECOVERING in hosted.states:
         return True
     return hosted.locked and hosted.not_serving().reason != Refusal.KEY_REFUSED

@@ -24,11 +24,13 @@ from trizone.storagenode.replicas.applier import Applier
 from trizone.storagenode.replicas.elections import ElectionTimers
 from trizone.storagenode.replicas.health import Damage
 from trizone.storagenode.replicas.hosted import HostedReplica
+from trizone.storagenode.replicas.loader import EntryLoader
 from trizone.storagenode.replicas.peers import Peers
 from trizone.storagenode.replicas.thrifty import ThriftySending
 from trizone.storagenode.snapshots.installer import Installer
 from trizone.storagenode.splits.coordinator import SplitCoordinator
 from trizone.storagenode.splits.participants import Participants
+from trizone.storagenode.upkeep.halts import Halts
 from trizone.storagenode.upkeep.locking import Locking
 from trizone.storagenode.upkeep.repair import Repairs
 
@@ -50,6 +52,8 @@ class NodeEvents:
         participants: Participants,
         coordinator: SplitCoordinator,
         locking: Locking,
+        halts: Halts,
+        loader: EntryLoader,
     ) -> None:
         self._peers = peers
         self._sending = sending
@@ -63,6 +67,8 @@ class NodeEvents:
         self._participants = participants
         self._coordinator = coordinator
         self._locking = locking
+        self._halts = halts
+        self._loader = loader
         self.elections_won = 0
 
     def send(self, hosted: HostedReplica, message: Message) -> None:
@@ -133,6 +139,10 @@ class NodeEvents:
         else:
             self._applier.later(hosted)
 
+    def load(self, hosted: HostedReplica, first_position: int, last_position: int) -> None:
+        """Read these committed entries from the log."""
+        self._loader.load(hosted, first_position, last_position)
+
     def install(self, hosted: HostedReplica, live_peer: int = 0) -> None:
         """Get a snapshot for the replica from its leader, or from `live_peer` while it hears no leader.
 
@@ -144,6 +154,11 @@ class NodeEvents:
         """Start repairing the replica, unless the error only comes from using a store that is being discarded."""
         if not hosted.has_failed_sync:
             self._repairs.damaged(hosted, fault, reason)
+
+    def failed(self, hosted: HostedReplica) -> None:
+        """Report the replica's unforeseen error, and have it rebuilt if it is halted."""
+        self._reports.touch(hosted.partition_id)
+        self._halts.consider(hosted)
 
     def log_damaged(self, hosted: HostedReplica, error: LogCorrupt) -> None:
         """Rebuild the replica from a peer."""

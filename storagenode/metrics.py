@@ -13,7 +13,7 @@ from trizone.storagenode.control.replica_reports import problem_of
 from trizone.storagenode.feeds.propagation import IndexLag
 from trizone.storagenode.impairment_metrics import impairment_metrics
 from trizone.storagenode.node import StorageNode
-from trizone.storagenode.replica_metrics import replica_metrics, table_metrics
+from trizone.storagenode.replica_metrics import error_positions, replica_metrics, table_metrics
 from trizone.storagenode.replicas.health import HealthState
 from trizone.storagenode.replicas.hosted import HostedReplica
 
@@ -88,6 +88,8 @@ class StorageNodeMetrics(Collector):
             sum(hosted.health.state is HealthState.STRANDED for hosted in replicas),
         )
         yield _problem_counts(replicas)
+        yield error_positions(node)
+        yield _counter("unforeseen_errors", "Exceptions that were logged, and kept to one replica.", node.errors.count)
         yield _counter("scrub_rows_checked", "Rows that the scrub looked at.", scrub.rows_checked)
         yield _counter("scrub_log_checked_bytes", "Bytes of the log that the scrub looked at.", scrub.log_bytes_checked)
         yield _counter("log_segments_damaged", "Segments of the log found damaged.", node.damaged_segments.count)

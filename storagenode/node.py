@@ -68,6 +68,7 @@ from trizone.storagenode.replicas.context import ReplicaContext
 from trizone.storagenode.replicas.directory import ReplicaDirectory
 from trizone.storagenode.replicas.elections import ElectionTimers
 from trizone.storagenode.replicas.entry_caches import bound_caches
+from trizone.storagenode.replicas.error_log import NodeErrors
 from trizone.storagenode.replicas.fetcher import EntryFetcher
 from trizone.storagenode.replicas.flusher import Flusher
 from trizone.storagenode.replicas.hand_overs import HandOvers
@@ -75,6 +76,7 @@ from trizone.storagenode.replicas.health_file import HealthFile
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.links import CONTROL_METHOD
 from trizone.storagenode.replicas.links import METHOD as PEER_METHOD
+from trizone.storagenode.replicas.loader import EntryLoader
 from trizone.storagenode.replicas.membership_driver import MembershipDriver
 from trizone.storagenode.replicas.node_keys import NodeKeys
 from trizone.storagenode.replicas.node_parts import NodeParts
@@ -129,6 +131,7 @@ class StorageNode:
         self._seams = seams
         self._server: Server | None = None
         self.tasks = Tasks()
+        self.errors = NodeErrors(self.tasks, seams.on_error, has_key_service=seams.ring is not None)
         self._stopping = asyncio.Event()
         self.stale_reads = StaleReads()
         self.load = ServingLoad(seams.clock)
@@ -423,7 +426,6 @@ class StorageNode:
             clock,
             self.tasks,
             self.log,
-            parts.reader,
             self.flusher,
             self.space,
             self.meters,
@@ -435,6 +437,7 @@ class StorageNode:
             HealthFile(seams.disk, settings.data, self.space),
             peers.vitals,
             parts.topology,
+            self.errors,
             seams.lazy_partitions,
         )
         self._loops.append(partial(self._context.health_file.run, seams.executor))
@@ -451,6 +454,8 @@ class StorageNode:
             self.splits.participants,
             self.splits.coordinator,
             self.upkeep.locking,
+            self.upkeep.halts,
+            EntryLoader(self.tasks, parts.reader),
         )
         saving = seams.log_executor if settings.ephemeral else seams.executor  # without syncs, it needs no thread
         writer = CatalogWriter(seams.disk, settings.data, self.space, saving, clock)

@@ -70,6 +70,21 @@ def replica_metrics(node: StorageNode) -> Iterable[Metric]:
         yield family
 
 
+def error_positions(node: StorageNode) -> Metric:
+    """One series for each halted replica and each failing work, however many replicas the node has."""
+    family = GaugeMetricFamily(
+        "trizone_storagenode_error_position",
+        "The log position at which an unforeseen error has halted a replica, or keeps some of its work failing.",
+        labels=("table", "index", "partition", "work"),
+    )
+    for hosted in node.replicas:
+        for each in hosted.errors.incidents:
+            family.add_metric(
+                (*_names(node, hosted.table_id), str(hosted.partition_id), each.work.value), each.position
+            )
+    return family
+
+
 def table_metrics(node: StorageNode) -> Iterable[Metric]:
     """The counters of each existing table, for the requests that this node's replicas served."""
     live = ((table, usage) for table, usage in node.meters.usages.items() if node.topology.live_table(table))

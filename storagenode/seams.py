@@ -12,6 +12,7 @@ from trizone.cluster.runtime.cpu import CpuUse
 from trizone.cluster.runtime.disk import Disk
 from trizone.cluster.runtime.executor import BlockingExecutor
 from trizone.cluster.runtime.random_source import RandomSource
+from trizone.storagenode.replicas.error_log import tell_tests
 from trizone.storagenode.storage.checkpoints.schedule import Schedule
 from trizone.storagenode.storage.store import Stores
 
@@ -43,6 +44,8 @@ class Seams:
     """Decides when a store saves a state to which it can return after a power cut."""
     restored_at_start_bytes: int = 32 << 20
     """The bytes of lost stores that a start restores from snapshots. The others are restored while the node serves."""
+    on_error: Callable[[Exception], None] = tell_tests
+    """Hears of each unforeseen error that the node has kept to one replica."""
     lazy_partitions: bool = False
     """Whether a new partition may stay unopened until its first request. Only a single-process cluster sets it."""
     cpu_seconds: Callable[[], float] = lambda: 0.0

@@ -8,7 +8,7 @@ import os
 import pytest
 from hypothesis import HealthCheck, settings
 
-pytest_plugins = ["tests.tiers.plugin"]
+pytest_plugins = ["tests.tiers.plugin", "tests.support.unforeseen"]
 
 os.environ["AWS_EC2_METADATA_DISABLED"] = "true"
 gc.set_threshold(50_000)  # as in the services

@@ -14,7 +14,7 @@ import msgspec
 from trizone.cluster.catalog.convert import split_to_wire
 from trizone.cluster.catalog.jobs import index_job_id
 from trizone.cluster.catalog.record_map import changed
-from trizone.cluster.replica_problems import ReplicaProblem
+from trizone.cluster.replica_problems import ReplicaProblem, error_detail
 from trizone.cluster.runtime.clock import Clock
 from trizone.cluster.wire import node_pb2
 from trizone.dynamo.keys import HASH_SIZE
@@ -40,6 +40,7 @@ def problem_of(hosted: HostedReplica) -> ReplicaProblem | None:
     if hosted.awaits_restore:  # its store has yet to be restored from its snapshot after a start
         return ReplicaProblem.REPLAYING
     problems = {
+        ReplicaProblem.HALTED: hosted.is_halted,
         ReplicaProblem.STRANDED: state is HealthState.STRANDED,
         ReplicaProblem.REPAIRING: state is HealthState.REPAIRING,
         # After a restart its vote counts only in a unanimous election (`doubt`), and it knows no leader.
@@ -48,8 +49,9 @@ def problem_of(hosted: HostedReplica) -> ReplicaProblem | None:
         ReplicaProblem.LEADERLESS: replica.ballot is not None and not replica.ballot.ordered,
         ReplicaProblem.EMPTY: hosted.needs_snapshot,
         ReplicaProblem.FULL: hosted.out_of_space,
-        ReplicaProblem.LOCKED: hosted.locked,
-        ReplicaProblem.REPLAYING: state is HealthState.REPLAYING,
+        ReplicaProblem.LOCKED: hosted.locked and hosted.store.keys.record is not None,
+        ReplicaProblem.REPLAYING: state is HealthState.REPLAYING or hosted.locked,
+        ReplicaProblem.FAILING: hosted.errors.incidents,
     }
     return next((problem for problem, applies in problems.items() if applies), None)
 
@@ -63,6 +65,7 @@ def replica_report(hosted: HostedReplica, filled: Iterable[int], sent: Mapping[b
     replica = hosted.replica
     applied = hosted.partition.applied
     membership = replica.committed_membership
+    problem = problem_of(hosted)
     return node_pb2.ReplicaReport(
         partition=hosted.partition_id,
         replica=replica.replica,
@@ -84,8 +87,12 @@ def replica_report(hosted: HostedReplica, filled: Iterable[int], sent: Mapping[b
         log_only=replica.log_only,
         locked=hosted.locked,
         split=_split_report(hosted),
-        trouble=problem_of(hosted),
-        trouble_detail=_detail(hosted),
+        trouble=problem,
+        trouble_detail=_detail(hosted, problem),
+        errors=[
+            node_pb2.ReplicaError(**each._asdict(), halts=each is hosted.errors.halt)
+            for each in hosted.errors.incidents
+        ],
         last_epoch=replica.log.last_epoch,
         pending_membership=b"" if replica.membership is membership else replica.membership.encode(),
         has_own_state=not replica.lacks_state or _is_restoring(hosted),
@@ -108,8 +115,10 @@ def _is_restoring(hosted: HostedReplica) -> bool:
     return state.is_postponed or state.cause is not None or hosted.health.state is HealthState.REPAIRING
 
 
-def _detail(hosted: HostedReplica) -> str:
+def _detail(hosted: HostedReplica, problem: ReplicaProblem | None) -> str:
     """Return an explanation of the replica's problem for the operator, or "" if there is none."""
+    if problem in (ReplicaProblem.HALTED, ReplicaProblem.FAILING):
+        return error_detail(*hosted.errors.incidents[0])
     if hosted.awaits_restore:
         return "its store is being restored from its snapshot"
     if hosted.replica.lacks_state and not hosted.health.is_damaged:

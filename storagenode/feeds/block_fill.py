@@ -46,6 +46,7 @@ from trizone.dynamo.table import Table
 from trizone.storagenode.core.store_errors import DAMAGE, StoreError
 from trizone.storagenode.feeds.feed import Feed
 from trizone.storagenode.feeds.index_feed import image_of
+from trizone.storagenode.replicas.incidents import ReplicaWork
 from trizone.storagenode.replicas.states import StorePurpose
 from trizone.storagenode.state.changes.readers import Fill
 from trizone.storagenode.state.commands.indexes import encode_touch
@@ -151,7 +152,9 @@ class BlockFill:
                 self._scratch = None
             except (_RoundLostError, ApiError, StoreError):
                 self._stages = min(2 * self._stages, STAGES_MAX)
-            await asyncio.sleep(pauses.next())
+            except Exception as error:
+                self._hosted.contain(ReplicaWork.BACKFILL, error)
+            await asyncio.sleep(max(pauses.next(), self._hosted.errors.pause_s(ReplicaWork.BACKFILL)))
         asyncio.get_running_loop().call_soon(self._wake)  # when this task is done
 
     async def _next_stage(self) -> bool:
@@ -252,6 +255,9 @@ class BlockFill:
                 self.holds_changes = False
             except ApiError:
                 await asyncio.sleep(PAUSE_MIN_S)
+            except Exception as error:
+                self._hosted.contain(ReplicaWork.BACKFILL, error)
+                await asyncio.sleep(self._hosted.errors.pause_s(ReplicaWork.BACKFILL))
         self._released_at = self._hosted.partition.applied.position
         asyncio.get_running_loop().call_soon(self._wake)
 

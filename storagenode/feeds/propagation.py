@@ -208,14 +208,17 @@ class IndexSender(Feed):
         self._requests.submit(call, partial(self._on_reply, batch))
 
     def _on_reply(self, batch: FedBatch, result: storage_pb2.Reply | ApiError) -> None:
-        self._follow_splits()
-        if not self._queue.awaits(batch):  # a split has queued its rows again
-            self._loop.wake(self.hosted)
-        elif isinstance(result, ApiError) or not result.HasField("write"):
-            self._failed(batch)
-        else:
-            self._queue.taken(batch)
-            self._loop.wake(self.hosted)
+        try:
+            self._follow_splits()
+            if not self._queue.awaits(batch):  # a split has queued its rows again
+                self._loop.wake(self.hosted)
+            elif isinstance(result, ApiError) or not result.HasField("write"):
+                self._failed(batch)
+            else:
+                self._queue.taken(batch)
+                self._loop.wake(self.hosted)
+        except Exception as error:  # it would break a connection that other tables share
+            self._loop.failed(self.hosted, [self.reader], error)
 
     def _failed(self, batch: FedBatch) -> None:
         """Have the batch sent again after a pause."""

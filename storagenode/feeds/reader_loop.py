@@ -9,14 +9,15 @@ partition. Delivery is at least once: a new leader resumes at the last checkpoin
 
 After a split, a reader finishes the sealed parent before it starts on a child, which keeps each item's changes in
 order. `readers.span` gives the positions at which a partition began as a child and was sealed, or 0.
+
+An unforeseen error closes only its feed. After a pause, a new one resumes at the checkpoint, as on a new leader.
 """
 
 from __future__ import annotations
 
 import asyncio
 from collections import deque
-from collections.abc import Callable, Iterable, Iterator
-from contextlib import contextmanager
+from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
 from functools import partial
 from math import inf
@@ -29,8 +30,19 @@ from trizone.storagenode.core.store_errors import DAMAGE
 from trizone.storagenode.feeds.backfill import Backfill
 from trizone.storagenode.feeds.feed import Consumer, Feed
 from trizone.storagenode.feeds.parent_wait import ParentWait
+from trizone.storagenode.replicas.containment import containing
 from trizone.storagenode.replicas.hosted import HostedReplica
-from trizone.storagenode.state.changes.readers import NO_READERS, ChangeReaders, Fill
+from trizone.storagenode.replicas.incidents import ReplicaWork
+from trizone.storagenode.state.changes.readers import (
+    ARCHIVE,
+    INDEX,
+    NO_READERS,
+    REGION,
+    STREAM,
+    ChangeReaders,
+    Fill,
+    Reader,
+)
 from trizone.storagenode.state.changes.slices import has_change, read_changes
 from trizone.storagenode.state.commands.indexes import encode_read
 from trizone.storagenode.storage.integrity.verification import STEP_ROWS
@@ -46,6 +58,12 @@ TOUCH_COST: Final = 20
 CHECKS_PER_RETENTION: Final = 10
 EXPIRY_INTERVAL_MAX_S: Final = 60.0
 """Old changes are expired `CHECKS_PER_RETENTION` times in the shortest retention, and at least this often."""
+_WORK: Final = {
+    INDEX: ReplicaWork.INDEX_FEED,
+    REGION: ReplicaWork.REGION_FEED,
+    ARCHIVE: ReplicaWork.ARCHIVE_FEED,
+    STREAM: ReplicaWork.STREAM,
+}
 
 
 @dataclass(slots=True, eq=False)
@@ -70,7 +88,7 @@ class _OpenReader:
 
 @dataclass(slots=True, eq=False)
 class _LedPartition:
-    """A partition in one term of this node's leadership. `readers` has one entry per reader in the applied `state`."""
+    """A partition in one term of this node's leadership. `readers` has the running readers of the applied `state`."""
 
     epoch: int
     """The Raft term."""
@@ -78,6 +96,8 @@ class _LedPartition:
     readers: dict[bytes, _OpenReader] = field(default_factory=dict)
     checkpoint_entry: int = 0
     """The position of the last checkpoint entry proposed."""
+    stopped: set[bytes] = field(default_factory=set)
+    """The readers that have no feed for now, after an unforeseen error."""
 
 
 class ReaderLoop:
@@ -161,8 +181,7 @@ class ReaderLoop:
             while woken:
                 turn_ends = self._clock.boottime() + TURN_MAX_S
                 for _ in range(min(len(woken), TURN_PARTITIONS)):
-                    with self._reporting_damage(hosted := woken.popleft()):
-                        self.advance(hosted)
+                    self._visit(woken.popleft(), self.advance)
                     if self._clock.boottime() >= turn_ends:
                         break
                 await asyncio.sleep(0)
@@ -181,18 +200,40 @@ class ReaderLoop:
             await asyncio.sleep(seconds)
             leaders = [hosted for hosted in self._replicas() if hosted.partition.readers and hosted.serving]
             for hosted in dict.fromkeys((*self._led, *leaders)):
-                with self._reporting_damage(hosted):
-                    visit(hosted)
+                self._visit(hosted, visit)
                 await asyncio.sleep(0)
 
-    @contextmanager
-    def _reporting_damage(self, hosted: HostedReplica) -> Iterator[None]:
-        """Catch damage, report it for repair, and wake the partition again later. Readers never skip a row."""
+    def _visit(self, hosted: HostedReplica, visit: Callable[[HostedReplica], object]) -> None:
         try:
-            yield
-        except DAMAGE as error:
+            visit(hosted)
+        except Exception as error:
+            self.failed(hosted, hosted.partition.readers.all, error)
+
+    # --- errors ---
+
+    def failed(self, hosted: HostedReplica, readers: Iterable[Reader], error: Exception) -> None:
+        """Have damage repaired, or else stop these readers for a while. They try again later, and never skip a row."""
+        if isinstance(error, DAMAGE):
             hosted.found_damage(error)
             self.wake_later(hosted)
+            return
+        for reader in readers:
+            hosted.contain(_WORK[reader.kind], error, reader.position)
+            if (led := self._led.get(hosted)) is not None and reader.name not in led.stopped:
+                self._stop(hosted, led, reader)
+
+    def _stop(self, hosted: HostedReplica, led: _LedPartition, reader: Reader) -> None:
+        led.stopped.add(reader.name)
+        led.readers = dict(led.readers)  # a caller may be iterating over them
+        if (running := led.readers.pop(reader.name, None)) is not None:
+            _close(running.feed)
+        pause_s = hosted.errors.pause_s(_WORK[reader.kind])
+        asyncio.get_running_loop().call_later(pause_s, self._resume, hosted, led, reader.name)
+
+    def _resume(self, hosted: HostedReplica, led: _LedPartition, name: bytes) -> None:
+        led.stopped.remove(name)
+        led.state = NO_READERS  # so that `_open` looks for readers without a feed
+        self.wake(hosted)
 
     # --- one partition ---
 
@@ -206,11 +247,16 @@ class ReaderLoop:
             return False
         more = self._read(hosted, led)
         for each in led.readers.values():
-            if each.parent is None:
-                self._fill(hosted, each)
-            else:  # keep polling the parent
-                self.wake_later(hosted)
-            each.feed.send()
+            try:
+                if each.parent is None:
+                    self._fill(hosted, each)
+                else:  # keep polling the parent
+                    self.wake_later(hosted)
+                each.feed.send()
+            except DAMAGE:  # the other feeds must not go on with this store
+                raise
+            except Exception as error:
+                self.failed(hosted, [each.feed.reader], error)
         if any(map(self._is_checkpoint_due, led.readers.values())):
             self._checkpoint(hosted, led)
         if more:
@@ -232,9 +278,11 @@ class ReaderLoop:
         led = self._open(hosted)
         for each in led.readers.values() if led is not None else ():
             before_ms = int(max(-1, (self._clock.wall() - each.consumer.retention) * 1000))  # the retention may be inf
-            with self._reporting_damage(hosted):
+            try:
                 if (entry := each.feed.expire(before_ms)) is not None:
                     hosted.propose(entry)
+            except Exception as error:
+                self.failed(hosted, [each.feed.reader], error)
 
     def _open(self, hosted: HostedReplica) -> _LedPartition | None:
         """Open and close feeds to match the replica's role and applied state. Return None if it has none to run."""
@@ -255,15 +303,21 @@ class ReaderLoop:
         """Give each reader in `state` a feed, keeping those that exist, and close the feeds of removed readers."""
         previous, led.readers, led.state = led.readers, {}, state
         for reader in state.all:
+            if reader.name in led.stopped:
+                continue
             consumer = self._consumers[reader.kind]
-            each = previous.pop(reader.name, None) or _OpenReader(consumer.open(hosted, reader), consumer)
+            try:
+                each = previous.pop(reader.name, None) or _OpenReader(consumer.open(hosted, reader), consumer)
+            except Exception as error:
+                self.failed(hosted, [reader], error)
+                continue
             each.feed.reader, led.readers[reader.name] = reader, each
             if reader.position >= state.span.start:  # there is no parent, or the reader has finished it
                 each.parent = None
             elif each.parent is None:
                 each.parent = ParentWait(each.feed, self._requests, self._clock, partial(self.wake, hosted))
         for each in previous.values():
-            each.feed.close()
+            _close(each.feed)
 
     def _read(self, hosted: HostedReplica, led: _LedPartition) -> bool:
         """Read the next slice, once for all feeds at the same position. Returns whether rows are left.
@@ -276,12 +330,19 @@ class ReaderLoop:
             if each.parent is None and (after := each.feed.wants()) is not None and after < applied:
                 by_position.setdefault(after, []).append(each)
         for after, readers in by_position.items():
-            with self._reporting_damage(hosted):
+            try:
                 changes = read_changes(hosted.store, after)
-                for each in readers:
+            except Exception as error:
+                self.failed(hosted, [each.feed.reader for each in readers], error)
+                continue
+            for each in readers:
+                try:
                     each.feed.take(changes)
+                except Exception as error:
+                    self.failed(hosted, [each.feed.reader], error)
+                else:
                     each.items += changes.items
-                more = more or changes.more
+                    more = more or changes.more
         return more
 
     def _fill(self, hosted: HostedReplica, reader: _OpenReader) -> None:
@@ -346,6 +407,11 @@ class ReaderLoop:
                 each.checkpointed_at, each.items = self._clock.boottime(), 0
         if positions:
             led.checkpoint_entry = hosted.propose(encode_read(positions))
+
+
+def _close(feed: Feed) -> None:
+    with containing(feed.hosted, _WORK[feed.reader.kind]):
+        feed.close()
 
 
 def _position_to_checkpoint(reader: _OpenReader) -> int:

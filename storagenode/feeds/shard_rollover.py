@@ -17,6 +17,7 @@ from trizone.cluster.runtime.clock import Clock, may_delete_by_age
 from trizone.dynamo.table import TableStream
 from trizone.storagenode.core.store_errors import DAMAGE
 from trizone.storagenode.replicas.hosted import HostedReplica
+from trizone.storagenode.replicas.incidents import ReplicaWork
 from trizone.storagenode.state.changes.stream_ranges import StreamRange
 from trizone.storagenode.state.changes.stream_shards import (
     FIRST,
@@ -69,6 +70,8 @@ class ShardRollover:
                     self._check(hosted)
                 except DAMAGE as error:
                     hosted.found_damage(error)
+                except Exception as error:
+                    hosted.contain(ReplicaWork.STREAM, error)
                 await asyncio.sleep(0)
 
     def _check(self, hosted: HostedReplica) -> None:

@@ -42,7 +42,7 @@ class ApplyQueue:
         store: Store,
         apply: Callable[[Sequence[Entry]], None],
         applied: Callable[[int], None],
-        failed: Callable[[BaseException], None],
+        failed: Callable[[Exception], None],
     ) -> None:
         """`apply` writes to `store`. Then `failed` gets its error, if any, and `applied` the position reached."""
         self._store = store
@@ -70,13 +70,11 @@ class ApplyQueue:
         entries, self.entries = self.entries[:count], self.entries[count:]
         try:
             self._apply(entries)
-        except BaseException as error:
+        except Exception as error:
             applied = self._store.applied().position
             self.entries = [entry for entry in entries if entry.position > applied] + self.entries
-            self.paused = expected = isinstance(error, (StoreFull, *DAMAGE))
+            self.paused = isinstance(error, (StoreFull, *DAMAGE))
             self._failed(error)
-            if not expected:
-                raise
         if entries[0].position <= (position := self._store.applied().position):
             self._applied(position)
 

@@ -13,6 +13,7 @@ from typing import Protocol, TypeVar
 
 from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.encryption.envelope import TableCipher
+from trizone.cluster.features import Feature
 from trizone.cluster.runtime.clock import Clock
 from trizone.cluster.runtime.tasks import Tasks
 from trizone.cluster.settings import StorageNodeSettings
@@ -22,7 +23,7 @@ from trizone.storagenode.capacity.meters import Meters
 from trizone.storagenode.core.identity import DowngradeGuard
 from trizone.storagenode.core.log_errors import LogCorrupt
 from trizone.storagenode.log.node_log import NodeLog
-from trizone.storagenode.log.reader import EntryReader
+from trizone.storagenode.replicas.error_log import NodeErrors
 from trizone.storagenode.replicas.flusher import Flusher
 from trizone.storagenode.replicas.health import Damage
 from trizone.storagenode.replicas.health_file import HealthFile
@@ -49,7 +50,6 @@ class ReplicaContext:
     clock: Clock
     tasks: Tasks
     log: NodeLog
-    reader: EntryReader
     flusher: Flusher
     space: DiskSpace
     meters: Meters
@@ -65,6 +65,7 @@ class ReplicaContext:
     health_file: HealthFile
     vitals: NodeVitals
     topology: Callable[[], Topology]
+    errors: NodeErrors
     lazy_partitions: bool = False
 
     @property
@@ -74,6 +75,10 @@ class ReplicaContext:
         Reads, deletes and repairs go on, the rest is refused.
         """
         return self.space.short or self.flusher.short_of_space or self.log.size > self.space.log_bound
+
+    def may_defer(self) -> bool:
+        """Return whether every node knows deferred entries. An older one would take them for applied."""
+        return self.topology().enabled(Feature.ENCRYPTION)
 
     def cipher(self, keys: TableKeys) -> TableCipher | None:
         """Return the cipher of these keys, or None while they are unavailable.
@@ -144,6 +149,10 @@ class ReplicaEvents(Protocol[Hosted]):
         """Schedule the replica to apply its committed entries. `soon`: something waits for them."""
         ...
 
+    def load(self, hosted: Hosted, first_position: int, last_position: int) -> None:
+        """The replica needs committed entries that are no longer in memory."""
+        ...
+
     def install(self, hosted: Hosted, live_peer: int = 0) -> None:
         """The replica needs a snapshot from its leader, or from `live_peer` while it hears none."""
         ...
@@ -154,6 +163,10 @@ class ReplicaEvents(Protocol[Hosted]):
 
     def damaged(self, hosted: Hosted, fault: Damage, reason: str) -> None:
         """Start a repair of the replica's store."""
+        ...
+
+    def failed(self, hosted: Hosted) -> None:
+        """The replica has met an unforeseen error."""
         ...
 
     def log_damaged(self, hosted: Hosted, error: LogCorrupt) -> None:

@@ -31,13 +31,16 @@ from trizone.replication.membership import Membership
 from trizone.replication.messages import Append, AppendReply, Entry, Message, VoteRequest
 from trizone.replication.node.freshness import Freshness
 from trizone.replication.replica import Replica
-from trizone.storagenode.core.log_errors import LogContradicted, LogCorrupt, LogTrimmed
+from trizone.storagenode.core.log_errors import LogContradicted
 from trizone.storagenode.core.store_errors import DAMAGE, StoreBroken, StoreError, StoreFull, StoreLocked
 from trizone.storagenode.replicas.apply_queue import ApplyQueue
 from trizone.storagenode.replicas.context import ReplicaContext, ReplicaEvents
+from trizone.storagenode.replicas.errors import ReplicaErrors
 from trizone.storagenode.replicas.health import WHOLE, Damage, Event, Reached, Rebuilt, ReplicaHealth, step
+from trizone.storagenode.replicas.incidents import DECIDES_WRITES, ReplicaWork
 from trizone.storagenode.replicas.pending_answers import PendingAnswers
 from trizone.storagenode.replicas.replacing.causes import Cause
+from trizone.storagenode.replicas.replacing.sources import needs_state_of
 from trizone.storagenode.replicas.replacing.state import StoreState
 from trizone.storagenode.replicas.split_progress import SplitProgress
 from trizone.storagenode.replicas.states import FORBIDDEN_BY, ReplicaState, StorePurpose, health_states
@@ -46,7 +49,7 @@ from trizone.storagenode.space.applying import apply_entries
 from trizone.storagenode.space.disk_space import RETRY_SECONDS
 from trizone.storagenode.state.commands.encrypted import encrypt_payload, is_encrypted, may_show_items
 from trizone.storagenode.state.lineage import is_seal
-from trizone.storagenode.state.locked import LockedMachine, committed_seal
+from trizone.storagenode.state.locked import LockedMachine, committed_seal, halted_machine
 from trizone.storagenode.state.partition import PartitionMachine
 from trizone.storagenode.state.writes.deduplication import IdReader
 from trizone.storagenode.storage.encrypted_rows import ReplicaKeys
@@ -55,8 +58,6 @@ from trizone.storagenode.storage.stop_files import discard_unsynced
 from trizone.storagenode.storage.store import Store, Stores
 
 Refusal = common_pb2.Refusal
-LOAD_BYTES = 1 << 20
-"""How much of the log is read, and applied in one go, after a restart."""
 
 
 class HostedReplica:
@@ -86,7 +87,8 @@ class HostedReplica:
         self._context = context
         self.events = events
         store.keys = ReplicaKeys(context.cipher)
-        self.partition = context.machine(store)
+        self.errors = ReplicaErrors(partition_id, context.clock, context.errors)
+        self.partition = self._new_machine(None, None)
         self.locked = isinstance(self.partition, LockedMachine)
         self.meter = self.partition.items.meter = context.meters.of(partition_id, table_id)
         self.wanted_schema: Table | None = None
@@ -154,6 +156,8 @@ class HostedReplica:
         states = health_states(self.health)
         if self.has_failed_sync:
             states.add(ReplicaState.CLOSED)
+        if self.errors.halt is not None:
+            states.add(ReplicaState.HALTED)
         if self.locked:
             states.add(ReplicaState.LOCKED)
         self._states = frozenset({ReplicaState.DROPPED} if self.dropped else states)
@@ -206,6 +210,7 @@ class HostedReplica:
     def state_replaced(self, parent: PartitionMachine | None = None, ids: IdReader | None = None) -> None:
         """Start over with a new state machine, now that the store holds a snapshot's or a rebuilt state."""
         self.applying.clear()
+        self.errors.store_replaced()
         self.change_health(Rebuilt(self.replica.epoch_at(self.replica.commit) or 0, self.replica.commit))
         self._replace_machine(parent, ids)
 
@@ -270,6 +275,37 @@ class HostedReplica:
         """Start a repair after CorruptItem, or after an error that puts the whole store in doubt."""
         self.events.damaged(self, Damage.ROW if isinstance(error, CorruptItem) else Damage.STORE, str(error))
 
+    def contain(self, work: ReplicaWork, error: Exception, position: int = 0) -> None:
+        """Record an unforeseen error of some work, at the applied position by default. Raise it if the node must stop.
+
+        An error in applying halts the replica. After one in deciding a write, the state machine is loaded anew.
+        """
+        was_halted = self.is_halted
+        self.errors.add(work, error, position or self.store.applied().position)
+        if self.dropped:
+            return
+        if (
+            work is ReplicaWork.APPLYING and was_halted
+        ):  # the store does not even take deferred entries, so the log keeps them
+            self.lose_state()
+        elif work is ReplicaWork.APPLYING:
+            self._replace_machine(None)
+            self._refuse_waiting()
+            self.events.apply_later(self, soon=True)
+        elif work in DECIDES_WRITES:
+            self._reload_machine()
+        self.touch()
+        self.events.failed(self)
+
+    def _reload_machine(self) -> None:
+        """Discard the changes in flight. The replica is locked until the entries that it has proposed are applied."""
+        self.propose_gathered()
+        if not self._context.may_defer():
+            self.perform(self.replica.elections.step_down(self._context.clock.boottime()))
+        elif not self.locked:
+            self.partition.abandon()
+            self._replace_machine(self.partition, locks=True)
+
     def lock_if_keyless(self) -> None:
         """Lock the replica if it lacks its encryption keys. Writes already proposed are answered when they commit."""
         if self.store.keys.missing and not self.locked:
@@ -286,13 +322,27 @@ class HostedReplica:
         self.steps += 1
         self._context.touched.add(self.partition_id)
 
-    def _replace_machine(self, parent: PartitionMachine | None, ids: IdReader | None = None) -> None:
+    def _new_machine(self, parent: PartitionMachine | None, ids: IdReader | None) -> PartitionMachine:
+        """Return a state machine over the store. An unforeseen error in loading it halts the replica."""
+        if self.errors.halt is None:
+            try:
+                return self._context.machine(self.store, parent, ids)
+            except (StoreError, OSError, *DAMAGE):
+                raise
+            except Exception as error:
+                self.errors.add(ReplicaWork.APPLYING, error, self.store.applied().position)
+        return halted_machine(self.store)
+
+    def _replace_machine(
+        self, parent: PartitionMachine | None, ids: IdReader | None = None, *, locks: bool = False
+    ) -> None:
         """Create a new state machine over the store, and notify those that depend on the old one."""
         self.touch()
         try:
-            self.partition = self._context.machine(self.store, parent, ids)
+            self.partition = LockedMachine(self.store, parent) if locks else self._new_machine(parent, ids)
         except DAMAGE as error:  # the old machine stays, and neither serves nor applies until the repair
             self.applying.paused = True
+            self._update_states()
             self.events.damaged(self, Damage.STORE, str(error))
             return
         self.locked = isinstance(self.partition, LockedMachine)
@@ -315,10 +365,20 @@ class HostedReplica:
     def propose_gathered(self) -> None:
         """Propose `payloads` as one group of entries."""
         payloads, self.payloads = self.payloads, []
-        if (schema := self.partition.schema) is not None and schema.encryption is not None:
-            cipher = self.store.keys.cipher_of(schema.encryption)
-            payloads = [encrypt_payload(payload, cipher) for payload in payloads]
-        self.perform(self.replica.propose(payloads, self._context.clock.boottime()))
+        if not payloads:
+            return
+        try:
+            if (schema := self.partition.schema) is not None and schema.encryption is not None:
+                cipher = self.store.keys.cipher_of(schema.encryption)
+                payloads = [encrypt_payload(payload, cipher) for payload in payloads]
+        except Exception as error:  # replies and changes in flight already count on these entries
+            self.contain(ReplicaWork.APPLYING, error, self.next_position)
+            return
+        try:
+            self.perform(self.replica.propose(payloads, self._context.clock.boottime()))
+        except Exception as error:  # the core and the node's log may disagree now, so no caller may contain this
+            self._context.tasks.fail(error)
+            raise
 
     def learn(self, table_id: int, nodes: dict[int, int]) -> None:
         """Record replica locations from the catalog. Only the log determines the membership."""
@@ -373,28 +433,17 @@ class HostedReplica:
         if self.replica.membership.version >= AHEAD:
             wanted = held_for_setback(self._context.topology(), wanted, self.partition_id, self.replica.membership)
         if current is None or current.schema_version < wanted.schema_version:
-            self.payloads.append(self.partition.propose_schema(wanted))
+            try:
+                self.payloads.append(self.partition.propose_schema(wanted))
+            except Exception as error:
+                self.contain(ReplicaWork.APPLYING, error, self.next_position)
             self.propose_gathered()
 
     def step(self, message: Message) -> None:
         """Process a message from another replica."""
         self.perform(self.replica.step(message, self._context.clock.boottime()))
-        if isinstance(message, VoteRequest) and self._needs_state_of(message):
+        if isinstance(message, VoteRequest) and needs_state_of(self.replica, message):
             self.events.install(self, message.sender)
-
-    def _needs_state_of(self, candidate: VoteRequest) -> bool:
-        """Return whether to fetch the candidate's snapshot, because otherwise neither of the two can become leader.
-
-        That is so if this replica lacks its state, and the candidate lacks entries of this log.
-        """
-        replica, log = self.replica, self.replica.log
-        return (
-            replica.lacks_state
-            and replica.wanted_snapshot is not None
-            and replica.wanted_snapshot <= candidate.last_position
-            and not replica.membership.is_log_only(candidate.sender)
-            and (candidate.last_epoch, candidate.last_position) < (log.last_epoch, log.last_position)
-        )
 
     def step_append(self, append: Append, framed: bytes, reply: Callable[[AppendReply | None], None]) -> None:
         """Process a leader's Append. `framed`: its entries as encoded on the wire, which is also the log's format.
@@ -455,7 +504,7 @@ class HostedReplica:
         if effects.role_changed:
             self._role_changed()
         if effects.load is not None:
-            context.tasks.essential(self._load(*effects.load))
+            events.load(self, *effects.load)
         if effects.install is not None:
             events.install(self)
         if self.replica.role == "leader" and self.replica.commit != self._reported_commit:
@@ -466,22 +515,6 @@ class HostedReplica:
     def log_flushed(self, position: int, epoch: int) -> None:
         """Report to the core that this replica's log is durable up to `position`. The flusher calls it."""
         self.perform(self.replica.flushed(position, epoch))
-
-    async def _load(self, first_position: int, last_position: int) -> None:
-        """Read committed entries that are not in memory from the node's log, as after a restart, for the core."""
-        try:
-            entries = await self._context.reader.read(self.partition_id, first_position, LOAD_BYTES)
-        except LogCorrupt as error:
-            self.events.log_damaged(self, error)
-            entries = ()
-        except LogTrimmed:
-            # A snapshot may have come instead of these entries, or an order to drop the replica.
-            if not self.dropped and self.replica.first_position <= first_position:
-                raise
-            entries = ()
-        if self.dropped:
-            return
-        self.perform(self.replica.loaded(tuple(entry for entry in entries if entry.position <= last_position)))
 
     def _apply(self, entries: tuple[Entry, ...]) -> None:
         """Queue committed entries for the store, and send their replies without waiting for it.
@@ -503,6 +536,9 @@ class HostedReplica:
             self.events.apply_later(self, soon=soon)
 
     def _write_to_store(self, entries: Sequence[Entry]) -> None:
+        if self.errors.halt is not None and not self._context.may_defer():
+            self.lose_state()
+            return
         space, leads = self._context.space, self.replica.role == "leader"
         try:
             apply_entries(self.partition, entries, space, leads=leads)
@@ -513,14 +549,14 @@ class HostedReplica:
             applied = self.store.applied().position
             apply_entries(self.partition, [entry for entry in entries if entry.position > applied], space, leads=leads)
 
-    def _cannot_apply(self, error: BaseException) -> None:
-        """Handle a failed write to the store: repair damage, wait for space, or have the node stop."""
+    def _cannot_apply(self, error: Exception) -> None:
+        """Handle a failed write to the store: repair damage, wait for space, or halt."""
         if isinstance(error, DAMAGE):
             self.events.damaged(self, Damage.STORE, f"its store cannot be written ({error})")
         elif isinstance(error, StoreFull):
             self._context.tasks.essential(self.applying.resume_after(RETRY_SECONDS))
         else:
-            self.events.apply_later(self, soon=True)  # the applier hits the same error and stops the node
+            self.contain(ReplicaWork.APPLYING, error, max(self.partition.applying_at, self.replica.applied + 1))
 
     def _applied_to(self, position: int) -> None:
         """Notify the core and all that wait, now that the store has the entries up to `position`."""
@@ -568,6 +604,11 @@ class HostedReplica:
     def could_lead(self) -> bool:
         """Whether this replica would serve if it became the leader."""
         return self.may_serve and not self.replica.lacks_state
+
+    @property
+    def is_halted(self) -> bool:
+        """Whether an unforeseen error keeps this replica from applying its entries."""
+        return ReplicaState.HALTED in self._states
 
     @property
     def needs_repair(self) -> bool:

@@ -27,12 +27,16 @@ class ReplicaState(StrEnum):
     """It waits for a peer's snapshot, which could get the same file names as one of its own."""
     LOCKED = auto()
     """It stores committed entries without applying them, as for lack of its encryption keys."""
+    HALTED = auto()
+    """An unforeseen error has kept it from applying an entry. It stays locked until a rebuild or a restart."""
     RECOVERING = auto()
     """It is being repaired or replays its log, so that a read could miss rows."""
     DAMAGED = auto()
     """Its store or its log is damaged."""
     BAD_ROWS = auto()
     """The damage is in its store."""
+    HIDDEN_ROWS = auto()
+    """Even the rows that pass their checksums may be wrong or incomplete."""
     WORSE_THAN_SNAPSHOT = auto()
     """Its store is damaged, and its last snapshot may be the better copy."""
 
@@ -42,6 +46,8 @@ class StorePurpose(StrEnum):
 
     SERVE = auto()
     """Answer requests, and feed the readers of its changes."""
+    UNLOCK = auto()
+    """Apply the entries that it has stored while it was locked."""
     CHECK = auto()
     """Search the rows for damage, and compare them with other replicas."""
     COPY = auto()
@@ -64,7 +70,8 @@ _NO_ROWS: Final = _GONE | {_State.LOG_ONLY, _State.EMPTY}
 
 FORBIDDEN_BY: Final[dict[StorePurpose, frozenset[ReplicaState]]] = {
     # `may_serve` caches this row, so it names no state of the Raft core. A replica without rows has no schema.
-    StorePurpose.SERVE: _GONE | {_State.LOCKED, _State.RECOVERING},
+    StorePurpose.SERVE: _GONE | {_State.LOCKED, _State.HALTED, _State.RECOVERING},
+    StorePurpose.UNLOCK: _GONE | {_State.HALTED, _State.HIDDEN_ROWS},
     StorePurpose.CHECK: _NO_ROWS | {_State.LOCKED, _State.DAMAGED},
     StorePurpose.COPY: _NO_ROWS | {_State.LOCKED, _State.DAMAGED},
     StorePurpose.COMPACT: _NO_ROWS | {_State.FETCHING, _State.LOCKED, _State.DAMAGED},
@@ -83,6 +90,7 @@ def health_states(health: ReplicaHealth) -> set[ReplicaState]:
         _State.RECOVERING: not health.serves,
         _State.DAMAGED: health.is_damaged,
         _State.BAD_ROWS: not health.has_intact_rows,
+        _State.HIDDEN_ROWS: health.hides_rows,
         _State.WORSE_THAN_SNAPSHOT: not health.may_take_snapshots,
     }
     return {state for state, is_in in applies.items() if is_in}

@@ -13,6 +13,7 @@ from trizone.cluster.runtime.clock import Clock
 from trizone.storagenode.core.store_errors import StoreBroken, StoreFull
 from trizone.storagenode.replicas.health import Damage
 from trizone.storagenode.replicas.hosted import HostedReplica
+from trizone.storagenode.replicas.incidents import ReplicaWork
 from trizone.storagenode.space.disk_space import DiskSpace
 
 YOUNG_SECONDS: Final = 2.0
@@ -53,3 +54,6 @@ class YoungStores:
             self.add(hosted)
         except StoreBroken as error:
             hosted.events.damaged(hosted, Damage.STORE, f"its store cannot be written ({error})")
+        except Exception as error:
+            hosted.contain(ReplicaWork.CHECKPOINT, error)
+            self.add(hosted)

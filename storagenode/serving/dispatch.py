@@ -23,14 +23,14 @@ from trizone.cluster.wire import common_pb2, storage_pb2
 from trizone.storagenode.connections.backlog import QueuedRequest
 from trizone.storagenode.connections.load import ServingLoad
 from trizone.storagenode.connections.router_connection import Responder, RouterConnection
-from trizone.storagenode.core.store_errors import DAMAGE
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.registry import Replicas
 from trizone.storagenode.serving.parts import responder_for_part
 from trizone.storagenode.serving.reads import ReadHandler
 from trizone.storagenode.serving.refusals import (
     DEADLINE,
-    handle_damage,
+    fail_halted,
+    handle_error,
     plan_mismatch,
     refuse_after_split,
     refuse_damaged,
@@ -177,7 +177,10 @@ class Dispatcher:
         elif self._space.short and hosted.out_of_space and hosted.replica.leader not in (0, hosted.replica.replica):
             responder.refuse(hosted.not_serving())  # a follower with a full disk would serve ever older data
         elif refusal := plan_mismatch(hosted, request):
-            responder.refuse(refusal)
+            if hosted.errors.is_unserved and refusal.reason in (refusal.NOT_READY, refusal.NOT_LEADER):
+                fail_halted(hosted, responder_for_part(1, responder, self._defer))
+            else:
+                responder.refuse(refusal)
         elif not hosted.may_serve:
             refuse_damaged(hosted, responder_for_part(1, responder, self._defer))
         else:
@@ -185,8 +188,8 @@ class Dispatcher:
                 if not kind.reads:
                     return self._writes.write(hosted, responder, self._defer)
                 self._reads.read(hosted, kind.field, request, responder)
-            except DAMAGE as error:
-                handle_damage(hosted, error, responder_for_part(1, responder, self._defer))
+            except Exception as error:
+                handle_error(hosted, error, responder_for_part(1, responder, self._defer))
         return False
 
 

@@ -20,14 +20,13 @@ from trizone.dynamo.keys import HASH_SIZE
 from trizone.storagenode.connections.backlog import QueuedRequest
 from trizone.storagenode.connections.load import ServingLoad
 from trizone.storagenode.connections.router_connection import Responder
-from trizone.storagenode.core.store_errors import DAMAGE
 from trizone.storagenode.feeds.archive_feed import ArchiveFeeds
 from trizone.storagenode.feeds.propagation import Propagation
 from trizone.storagenode.feeds.regions import Regions
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.states import StorePurpose
 from trizone.storagenode.serving.eventual_reads import EventualReads
-from trizone.storagenode.serving.refusals import DEADLINE, handle_damage, refuse_after_split
+from trizone.storagenode.serving.refusals import DEADLINE, handle_error, refuse_after_split
 from trizone.storagenode.serving.stream_waits import StreamWaits, finds_nothing
 from trizone.storagenode.serving.vector_searches import SearchRun, VectorSearches
 from trizone.storagenode.serving.verified_scans import VerifiedScans
@@ -232,8 +231,8 @@ class ReadHandler:
                 return True
             try:
                 return work()
-            except DAMAGE as error:
-                handle_damage(hosted, error, responder)
+            except Exception as error:
+                handle_error(hosted, error, responder)
                 return True
 
         deadline, expire = responder.received_at + request.deadline_ms / 1000, partial(responder.refuse, DEADLINE)

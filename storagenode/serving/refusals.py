@@ -9,10 +9,12 @@ from __future__ import annotations
 from trizone.cluster.failures import failure_of
 from trizone.cluster.requests.kinds import kind_of
 from trizone.cluster.wire import common_pb2, storage_pb2
-from trizone.dynamo.errors import corrupt
+from trizone.dynamo.errors import ApiError, corrupt, halted, unforeseen
 from trizone.storagenode.connections.router_connection import Responder
+from trizone.storagenode.core.store_errors import DAMAGE
 from trizone.storagenode.replicas.health import HealthState
 from trizone.storagenode.replicas.hosted import HostedReplica
+from trizone.storagenode.replicas.incidents import ReplicaWork
 from trizone.storagenode.state.addressing import range_refusal
 
 Refusal = common_pb2.Refusal
@@ -43,10 +45,37 @@ def refuse_after_split(hosted: HostedReplica, request: storage_pb2.Request, resp
     responder.refuse(plan_mismatch(hosted, request) or hosted.not_serving())
 
 
-def handle_damage(hosted: HostedReplica, error: Exception, responder: Responder) -> None:
-    """Start the repair of a replica in which a request has met damaged data, and refuse that request."""
-    hosted.found_damage(error)
-    refuse_damaged(hosted, responder)
+def handle_error(hosted: HostedReplica, error: Exception, responder: Responder) -> None:
+    """Answer a request that has raised. Damage starts a repair, and the retry reaches another replica.
+
+    Any other error fails this request alone, since its retry would only meet the same bug elsewhere.
+    """
+    if isinstance(error, DAMAGE):
+        hosted.found_damage(error)
+        refuse_damaged(hosted, responder)
+    else:
+        hosted.contain(_work_of(responder.request), error)
+        _fail(responder, unforeseen(hosted.partition_id))
+
+
+def _work_of(request: storage_pb2.Request) -> ReplicaWork:
+    if request.statistics.HasField("archive"):
+        return ReplicaWork.ARCHIVE_FEED
+    if request.HasField("read_changes"):
+        return ReplicaWork.REGION_FEED
+    return ReplicaWork.READ if kind_of(request).reads else ReplicaWork.WRITE
+
+
+def fail_halted(hosted: HostedReplica, responder: Responder) -> None:
+    """Fail a request to a halted replica whose partition no other can serve."""
+    assert hosted.errors.halt is not None
+    _fail(responder, halted(hosted.partition_id, hosted.errors.halt.position))
+
+
+def _fail(responder: Responder, error: ApiError) -> None:
+    failed = failure_of(error)
+    failed.damaged = True  # for older routers, which do not read a failure's reason
+    responder.write(failed)
 
 
 def refuse_damaged(hosted: HostedReplica, responder: Responder) -> None:
@@ -55,8 +84,6 @@ def refuse_damaged(hosted: HostedReplica, responder: Responder) -> None:
     If no intact copy was found (STRANDED) and no other replica leads, a retry is useless, and the client gets an error.
     """
     if hosted.health.state is HealthState.STRANDED and hosted.replica.leader in (0, hosted.replica.replica):
-        failed = failure_of(corrupt())
-        failed.damaged = True  # for older routers, which do not read a failure's reason
-        responder.write(failed)
+        _fail(responder, corrupt())
     else:  # a router takes NOT_READY to mean that this replica leads
         responder.refuse(hosted.refusal(Refusal.NOT_READY if hosted.replica.role == "leader" else Refusal.NOT_LEADER))

@@ -14,9 +14,8 @@ from typing import Final
 from trizone.cluster.runtime.clock import Clock
 from trizone.cluster.wire import storage_pb2
 from trizone.storagenode.connections.router_connection import Responder
-from trizone.storagenode.core.store_errors import DAMAGE
 from trizone.storagenode.replicas.hosted import HostedReplica
-from trizone.storagenode.serving.refusals import handle_damage
+from trizone.storagenode.serving.refusals import handle_error
 from trizone.storagenode.state.changes import streams
 from trizone.storagenode.state.changes.stream_jumps import in_log_positions, in_shown_positions
 
@@ -84,8 +83,8 @@ class StreamWaits:
             try:
                 wanted = in_log_positions(hosted.store, request.read_stream)
                 reply = streams.begin(hosted.store, wanted, schema, hosted.partition.readers.streams)
-            except DAMAGE as error:
-                handle_damage(hosted, error, responder)
+            except Exception as error:
+                handle_error(hosted, error, responder)
             else:
                 if not has_timed_out and finds_nothing(wanted, reply):
                     self._watch(hosted, responder)

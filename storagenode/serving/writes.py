@@ -21,6 +21,7 @@ from trizone.storagenode.log.reader import EntryReader
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.pending_answers import PendingAnswers
 from trizone.storagenode.serving.parts import Defer, responder_for_part
+from trizone.storagenode.serving.refusals import handle_error
 from trizone.storagenode.space.admission import grows_data
 from trizone.storagenode.state.commands import codec as commands
 from trizone.storagenode.state.commands.encrypted import decrypt_payload
@@ -138,7 +139,8 @@ class WriteHandler:
             return
         try:
             payload = decrypt_payload(entry.payload, hosted.store.keys)
+            responder.write(reply_from(commands.decode(payload), operation_id))
         except StoreError:
             responder.refuse(hosted.not_serving())
-            return
-        responder.write(reply_from(commands.decode(payload), operation_id))
+        except Exception as error:
+            handle_error(hosted, error, responder)

@@ -23,11 +23,14 @@ from trizone.cluster.runtime.pace import Pace
 from trizone.cluster.runtime.tasks import read_ahead
 from trizone.storagenode.core.log_errors import LogCorrupt, LogTrimmed
 from trizone.storagenode.core.store_errors import DAMAGE, StoreLocked, is_system_call_error
+from trizone.storagenode.replicas.containment import containing
 from trizone.storagenode.replicas.hosted import HostedReplica
+from trizone.storagenode.replicas.incidents import ReplicaWork
 from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.replicas.replacing.causes import Cause
 from trizone.storagenode.replicas.replacing.replacer import Replacement
 from trizone.storagenode.replicas.states import StorePurpose
+from trizone.storagenode.snapshots.trimming import KEEP_FOR_ALL
 from trizone.storagenode.snapshots.walking import RowsDamaged, require_whole
 from trizone.storagenode.state.locked import has_deferred
 from trizone.storagenode.state.partition import PartitionMachine
@@ -113,6 +116,11 @@ class SnapshotCopier:
         Returns False after a lack of space or an error, and True otherwise, also if the replica has nothing to copy.
         Raises StoreBroken if the store cannot be synced.
         """
+        with containing(hosted, ReplicaWork.SNAPSHOT):
+            return await self._take_and_compact(hosted, compacts)
+        return False
+
+    async def _take_and_compact(self, hosted: HostedReplica, compacts: Callable[[Snapshot], bool]) -> bool:
         async with self.bulk:
             if not hosted.allows(StorePurpose.SNAPSHOT):
                 return True
@@ -155,7 +163,7 @@ class SnapshotCopier:
         packed = self._topology().enabled(Feature.PACKED_SNAPSHOTS) and hosted.health.has_intact_rows
         hosted.store.persist()  # a failure to create its file is no damage
         with _reporting_damage(hosted):
-            copy = hosted.store.copy(packed=packed)
+            copy = hosted.store.copy(packed=packed and self._reads_rows(hosted))
         rank = copy.applied.position, hosted.store.encrypted
         try:
             # An existing snapshot of the same state is reused. An empty store needs none.
@@ -177,6 +185,11 @@ class SnapshotCopier:
         self.last_taken_at = self._clock.boottime()
         return newest
 
+    def _reads_rows(self, hosted: HostedReplica) -> bool:
+        """Return False if the store's pages must be copied unread, before a bug that a row triggers fills the log."""
+        is_urgent = self._log.size > KEEP_FOR_ALL * self.space.log_bound
+        return not (is_urgent and hosted.errors.is_failing(ReplicaWork.SNAPSHOT))
+
     async def give_up(self, snapshot: Snapshot, still_damaged: Callable[[], bool] = lambda: True) -> None:
         """Delete a snapshot because it or its replica is damaged.
 
@@ -194,7 +207,9 @@ class SnapshotCopier:
         manifest = Manifest(
             partition, replica, applied.position, applied.epoch, membership.version, membership.encode(), 0, ()
         )
-        with _frozen_walk(hosted) as walk:  # before any `await`, so that it sees the state of `copy`
+        verifies = self._reads_rows(hosted)
+        frozen = _frozen_walk(hosted) if verifies else contextlib.nullcontext()
+        with frozen as walk:  # before any `await`, so that it sees the state of `copy`
             begin = partial(self._folder.begin, partition, replica, applied.position, encrypted)
             writer = await self._executor.run(begin)
             try:
@@ -204,11 +219,12 @@ class SnapshotCopier:
                 except StoreBroken:
                     await self._verify_source(hosted, walk)  # starts the repair, if damage is the cause
                     raise
-                await self._verify_source(hosted, walk)
+                if verifies or hosted.needs_repair:
+                    await self._verify_source(hosted, walk)
                 return await self._executor.run(
                     partial(writer.finish, replace(manifest, encrypted=encrypted, row_bytes=copy.row_bytes))
                 )
-            except (OSError, StoreError):
+            except Exception:
                 with contextlib.suppress(OSError):
                     await self._executor.run(writer.abort)
                 raise

@@ -31,6 +31,7 @@ from trizone.cluster.wire import replication_pb2
 from trizone.dynamo.backoff import Backoff
 from trizone.storagenode.core.store_errors import is_out_of_space
 from trizone.storagenode.replicas.hosted import HostedReplica
+from trizone.storagenode.replicas.incidents import ReplicaWork
 from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.replicas.replacing.causes import Cause
 from trizone.storagenode.replicas.replacing.replacer import Replacement, has_room
@@ -173,6 +174,20 @@ class Installer:
             self._fetches.pop(hosted.partition_id).ended.set()
         return fetch.outcome
 
+    async def take_leaders_state(self, hosted: HostedReplica) -> None:
+        """Make one attempt to replace a locked or halted follower's store, and so to shed its unapplied entries."""
+        replica = hosted.replica
+        if hosted.dropped or replica.leader in (0, replica.replica):
+            return
+        # A snapshot of its own may exist up to its store's position. One without a state has not even stored the rest.
+        covers = replica.commit if replica.lacks_state else 0
+        replica.snapshots.request_repair(max(hosted.store.applied().position + 1, covers))
+        hosted.touch()
+        await self.mend(hosted, replica.leader)
+        if not hosted.dropped:
+            replica.snapshots.cancel_repair()
+            hosted.touch()
+
     async def _attempt(self, hosted: HostedReplica, fetch: _Fetch) -> bool:
         """Fetch and install once in a slot, and set the outcome. Return whether a local failure calls for a pause."""
         partition, space = hosted.partition_id, self._copier.space
@@ -194,6 +209,10 @@ class Installer:
                     return True
                 # Other partitions lack space too. Keeping the slot limits the attempts of the whole node.
                 await self._pause(hosted, fetch, RETRY_INTERVAL_S)
+            except Exception as error:
+                hosted.contain(ReplicaWork.REBUILD, error)
+                fetch.outcome = FetchOutcome.FAILED
+                return True
         return False
 
     async def _fetch_and_install(self, hosted: HostedReplica, fetch: _Fetch) -> None:
@@ -318,6 +337,7 @@ class Installer:
             commit=commit,
             commit_epoch=hosted.replica.epoch_at(commit),
             epoch=hosted.replica.epoch,
+            only_if_serving=bool(fetch.named) and hosted.is_halted and not hosted.needs_repair,
         )
         return await self._call(hosted, node, request)
 
@@ -447,10 +467,13 @@ class Installer:
         """Build and verify a store. Raises SnapshotCorrupt, RowsDamaged, and OSError for all that proves no damage."""
         try:
             return await self._copier.restore(hosted, snapshot)
-        except (SnapshotCorrupt, RowsDamaged):
+        except (SnapshotCorrupt, RowsDamaged, OSError):
             raise
         except StoreError as error:
             raise OSError(f"its store could not be built: {error}") from error
+        except Exception as error:
+            hosted.contain(ReplicaWork.REBUILD, error)
+            raise OSError("its store could not be built") from None
 
 
 def _is_wanted(hosted: HostedReplica, snapshot: Snapshot) -> bool:

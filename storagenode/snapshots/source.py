@@ -23,7 +23,9 @@ from typing import Final
 
 from trizone.cluster.runtime.running_time import RunningTime
 from trizone.cluster.wire import replication_pb2
+from trizone.storagenode.replicas.containment import containing
 from trizone.storagenode.replicas.hosted import HostedReplica
+from trizone.storagenode.replicas.incidents import ReplicaWork
 from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.replicas.peers import replica_on
 from trizone.storagenode.replicas.states import StorePurpose
@@ -106,6 +108,8 @@ class SnapshotSource:
             await self._keeper.wait_for(hosted, PREPARE_SECONDS)
             if not (self._keeper.is_wanted(hosted) or hosted.dropped) and self._newest(hosted, request) is not None:
                 reply = await self._answer(hosted, request)
+        if request.only_if_serving and not hosted.may_serve:  # it has halted meanwhile
+            reply = _Reply(state=_Reply.NONE)
         if reply.data:
             reply.busy = self._copier.pace.is_busy()
             self.sent_bytes += len(reply.data)
@@ -133,11 +137,14 @@ class SnapshotSource:
             hosted.events.install(hosted, asker)
 
     async def _recheck(self, hosted: HostedReplica, snapshot: Snapshot) -> None:
-        await self._copier.recheck(hosted, snapshot)
+        with containing(hosted, ReplicaWork.SNAPSHOT):
+            await self._copier.recheck(hosted, snapshot)
         self._suspects.remove(snapshot)
 
     def _can_supply(self, hosted: HostedReplica, request: replication_pb2.SnapshotRequest) -> bool:
         """Return whether the replica has a trustworthy snapshot for this request, or may take one."""
+        if request.only_if_serving and not hosted.may_serve:
+            return False
         if hosted.health.is_damaged:
             return hosted.allows(StorePurpose.INTACT_SNAPSHOT) and request.position <= hosted.store.applied().position
         return not hosted.needs_snapshot  # two such replicas must not wait for each other

@@ -85,7 +85,7 @@ def first_needed(
     followers. A replica that has lost its state keeps its whole log for the rebuild.
     """
     replica = hosted.replica
-    if replica.lacks_state:
+    if replica.lacks_state and not hosted.is_halted:  # a halted one has stopped applying, but has kept its store
         return 0
     needed = min(log.snapshot_position(hosted.partition_id), replica.applied) + 1
     # If another replica leads, that one sends the entries, so a nearly full log need not keep them.

@@ -32,7 +32,7 @@ from trizone.storagenode.replicas.replacing.replacer import HalfReplaced, Replac
 from trizone.storagenode.splits.live_copy import Destination, LiveCopies, LiveCopy
 from trizone.storagenode.state.lineage import Birth, SealCommand, birth_batch
 from trizone.storagenode.storage import layout
-from trizone.storagenode.storage.store import Staged, StoreError
+from trizone.storagenode.storage.store import Staged
 
 INHERITED: Final = frozenset(layout.VERSIONS) - {layout.CHANGE}
 """The kinds of rows that children inherit."""
@@ -167,7 +167,7 @@ class Children:
             )
         except HalfReplaced:
             raise
-        except (OSError, StoreError) as error:
+        except Exception as error:
             return error
         return None
 

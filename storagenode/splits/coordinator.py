@@ -16,6 +16,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Mapping
 from dataclasses import replace
+from functools import partial
 from typing import Final
 
 from trizone.cluster.catalog.convert import split_to_wire
@@ -27,7 +28,9 @@ from trizone.cluster.wire.replication_pb2 import SplitReply
 from trizone.dynamo.keys import HASH_SIZE
 from trizone.replication.quorum import is_majority
 from trizone.storagenode.core.store_errors import DAMAGE
+from trizone.storagenode.replicas.containment import retrying
 from trizone.storagenode.replicas.hosted import HostedReplica
+from trizone.storagenode.replicas.incidents import ReplicaWork
 from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.replicas.states import StorePurpose
 from trizone.storagenode.splits.children import SplitPlan
@@ -97,6 +100,10 @@ class SplitCoordinator:
         return hosted.owns_keys and hosted.allows(StorePurpose.COPY) and self._order(hosted) == order
 
     async def _run(self, hosted: HostedReplica) -> None:
+        await retrying(hosted, ReplicaWork.SPLIT, partial(self._take_steps, hosted))
+        self._running.remove(hosted)
+
+    async def _take_steps(self, hosted: HostedReplica) -> None:
         while self._has_work(hosted):
             if hosted.partition.split is not None:
                 await self._retire(hosted)
@@ -104,7 +111,6 @@ class SplitCoordinator:
                 await self._carry_out(hosted, order)
             _report(hosted, None)
             await asyncio.sleep(POLL_SECONDS)
-        self._running.remove(hosted)
 
     # --- before the seal ---
 

@@ -65,7 +65,7 @@ class LiveCopy:
         self._executor = executor
         self._pace = pace
         self._share = share
-        self._failure: StoreError | None = None
+        self._failure: Exception | None = None
         self._first_size = hosted.store.applied().size
         self._unpaced_bytes = self._synced_bytes = 0
         self._use.machine.observers.append(self._mirror)
@@ -76,7 +76,7 @@ class LiveCopy:
         return self._failure is None and self._use.is_valid
 
     def check(self) -> None:
-        """Raise a StoreError unless the copy is valid."""
+        """Raise SourceReplaced, or the error of a mirrored write, unless the copy is valid."""
         if not self.valid:
             raise self._failure or SourceReplaced("the replica's state was replaced")
 
@@ -124,7 +124,7 @@ class LiveCopy:
         if self._failure is None:
             try:
                 self.rows.mirror(batch)
-            except StoreError as error:
+            except Exception as error:
                 self._failure = error
 
 

@@ -24,6 +24,7 @@ from trizone.cluster.wire.replication_pb2 import SplitReply
 from trizone.dynamo.codec import CorruptItem
 from trizone.storagenode.core.store_errors import StoreError, StoreFull
 from trizone.storagenode.replicas.hosted import HostedReplica
+from trizone.storagenode.replicas.incidents import ReplicaWork
 from trizone.storagenode.replicas.replacing.causes import Cause
 from trizone.storagenode.replicas.replacing.replacer import HalfReplaced, has_room
 from trizone.storagenode.replicas.states import StorePurpose
@@ -153,9 +154,15 @@ class Participant:
         except (OSError, StoreError, CorruptItem) as error:
             if not self._space.short:
                 _log.warning("partition %d cannot be copied for its split: %s", self.hosted.partition_id, error)
-            self._failure = str(error)
-            await asyncio.sleep(RETRY_SECONDS)
-            self._failure = ""
+            await self._pause_after(str(error), RETRY_SECONDS)
+        except Exception as error:
+            self.hosted.contain(ReplicaWork.SPLIT, error)
+            await self._pause_after(f"unforeseen {type(error).__name__}", self.hosted.errors.pause_s(ReplicaWork.SPLIT))
+
+    async def _pause_after(self, failure: str, seconds: float) -> None:
+        self._failure = failure
+        await asyncio.sleep(seconds)
+        self._failure = ""
 
     def _current_plan(self) -> SplitPlan | None:
         """Update and return `plan`. A seal fixes it. Before that, a silent leader or a lack of space cancels it."""

@@ -12,7 +12,9 @@ from typing import Final
 
 from trizone.cluster.key_range import KeyRange, Split
 from trizone.cluster.wire.replication_pb2 import SplitReply, SplitRequest
+from trizone.storagenode.replicas.containment import retrying
 from trizone.storagenode.replicas.hosted import HostedReplica
+from trizone.storagenode.replicas.incidents import ReplicaWork
 from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.replicas.states import StorePurpose
 from trizone.storagenode.splits.children import SplitPlan
@@ -41,7 +43,7 @@ class Participants:
 
     async def _run(self, participant: Participant) -> None:
         try:
-            await participant.run()
+            await retrying(participant.hosted, ReplicaWork.SPLIT, participant.run)
         finally:
             del self._running[participant.hosted]
 

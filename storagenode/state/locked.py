@@ -8,6 +8,8 @@ payload. So the first and the last row describe all of them.
 
 A SEAL entry splits the partition. It is never encrypted, so a locked replica still learns of the split. When the keys
 arrive, `upkeep/locking.py` calls `replay_some` until nothing is left, and then has this machine replaced.
+
+A replica that an unforeseen error has halted keeps its entries in the same way (`upkeep/halts.py`).
 """
 
 from __future__ import annotations
@@ -108,6 +110,7 @@ class LockedMachine(PartitionMachine):
     def replay_some(self) -> bool:
         """Apply the oldest deferred entries. Returns whether none is left. Raises StoreError, also StoreLocked."""
         if entries := self._oldest():
+            self.applying_at = entries[0].position
             if self._replaying is None:
                 # An ordinary machine replays them. Its ids are shared, so this one learns those of replayed writes.
                 view = _Rewound(self._locked_store, entries[0].position - 1)
@@ -116,7 +119,10 @@ class LockedMachine(PartitionMachine):
             first = self._replaying.applied.position + 1
             if [entry.position for entry in entries] != list(range(first, first + len(entries))):
                 raise StoreBroken("a deferred entry is missing")
-            self._replaying.apply(entries)
+            try:
+                self._replaying.apply(entries)
+            finally:
+                self.applying_at = max(first, self._replaying.applying_at)
             self._replayed += sum(len(entry.payload) for entry in entries)
             self._follow_lineage()
         if has_deferred(self._locked_store):
@@ -141,6 +147,11 @@ class LockedMachine(PartitionMachine):
                 if len(entries) >= STEP_ENTRIES or size >= STEP_BYTES:
                     break
         return entries
+
+
+def halted_machine(store: Store) -> LockedMachine:
+    """Return a machine that is never unlocked. It neither loads nor inherits operation ids, which may be at fault."""
+    return LockedMachine(store, PartitionMachine(MemoryStore()))
 
 
 class _Rewound:

@@ -93,6 +93,8 @@ class PartitionMachine:
         self.row_sums = RowSums(store.applied().position, store.row_sum())
         self.lineage = load_lineage(store)
         self.split = None if self.lineage.seal is None else self.lineage.seal.split
+        self.applying_at = 0
+        """After `apply` has raised: the entry at fault, or else the first of those that were written together."""
         self.observers: list[Callable[[WriteBatch], None]] = []
         """Called after each write to the store. They must not raise."""
         self.before_write: Callable[[WriteBatch], None] | None = None
@@ -182,6 +184,7 @@ class PartitionMachine:
     def apply(self, entries: Sequence[Entry]) -> None:
         """Apply committed entries to the store. If the store raises, `applied` shows how far it got."""
         for run in runs(entries):  # cut at the positions where replicas compare their checksums
+            self.applying_at = run[0].position
             self._apply(run)
 
     def _apply(self, entries: Sequence[Entry]) -> None:
@@ -198,8 +201,12 @@ class PartitionMachine:
         before = builder.batch.applied.position
         assert entries[0].position == before + 1, "an entry is skipped or applied twice"
         assert entries[-1].position == before + len(entries), "an entry is skipped or applied twice"
-        for entry in entries:
-            builder.add(entry)
+        try:
+            for entry in entries:
+                builder.add(entry)
+        except Exception:
+            self.applying_at = entry.position
+            raise
         batch = builder.finish()
         batch.forget_operation_ids_before = self.deduplication.applied.first_position
         batch.forget_changes_to = self._changes_passed(builder)

@@ -47,7 +47,7 @@ OPERATION_IDS: Final = b"\x50"
 """+ position of the first id, 8 bytes → CRC-32 u32, milliseconds u64, ids u64 each, then of each the distance of its
 position from the first u32."""
 DEFERRED: Final = b"\x60"
-"""+ position, 8 bytes → a committed entry that waits for the table's keys (state/locked.py). It is not in `VERSIONS`,
+"""+ position, 8 bytes → a committed entry of a locked or halted replica (state/locked.py). It is not in `VERSIONS`,
 because older releases would then refuse every store."""
 
 VERSIONS: Final = {

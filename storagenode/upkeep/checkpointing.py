@@ -15,7 +15,9 @@ from dataclasses import dataclass
 from typing import Final
 
 from trizone.storagenode.core.store_errors import StoreBroken, StoreFull
+from trizone.storagenode.replicas.containment import containing
 from trizone.storagenode.replicas.hosted import HostedReplica
+from trizone.storagenode.replicas.incidents import ReplicaWork
 from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.replicas.states import StorePurpose
 from trizone.storagenode.storage.checkpoints.keeping import Checkpoints
@@ -64,7 +66,8 @@ class Checkpointing:
                 checks, examined = 0, list(self._parts.replicas)
             for hosted in examined:
                 if _is_unsaved(hosted) and (checkpoints := hosted.store.checkpoints) is not None:
-                    await self._check(hosted, checkpoints)
+                    with containing(hosted, ReplicaWork.CHECKPOINT):
+                        await self._check(hosted, checkpoints)
 
     def _is_busy(self, hosted: HostedReplica) -> bool:
         seen = self._seen.get(hosted.partition_id)
@@ -113,7 +116,8 @@ class Checkpointing:
             while self._due:
                 del self._due[partition := max(self._due, key=self._due.__getitem__)]
                 if (hosted := self._parts.replicas.get(partition)) is not None:
-                    await self._take(hosted)
+                    with containing(hosted, ReplicaWork.CHECKPOINT):
+                        await self._take(hosted)
                     await asyncio.sleep(PAUSE_S)
 
     async def _take(self, hosted: HostedReplica) -> None:
@@ -126,8 +130,10 @@ class Checkpointing:
             self._cannot_read(hosted, error)
             return
         self._syncing, self._seen[hosted.partition_id].unsaved_since = hosted, None
-        await self._run(hosted, finish)
-        self._syncing = None
+        try:
+            await self._run(hosted, finish)
+        finally:
+            self._syncing = None
 
     def _cannot_read(self, hosted: HostedReplica, error: Exception) -> None:
         if isinstance(error, StoreFull):

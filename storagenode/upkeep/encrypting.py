@@ -19,6 +19,7 @@ from typing import Final
 from trizone.cluster.key_range import ALL_KEYS
 from trizone.storagenode.core.store_errors import StoreError, StoreFull, is_out_of_space
 from trizone.storagenode.replicas.hosted import HostedReplica
+from trizone.storagenode.replicas.incidents import ReplicaWork
 from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.replicas.replacing.causes import Cause
 from trizone.storagenode.replicas.replacing.replacer import Replacement, has_room
@@ -78,6 +79,8 @@ class Encrypting:
             _log.warning("the store of partition %d cannot be encrypted now: %s", hosted.partition_id, error)
             if not hosted.dropped:
                 self._not_before[hosted.partition_id] = self._clock.boottime() + RETRY_SECONDS
+        except Exception as error:
+            hosted.contain(ReplicaWork.ENCRYPTION, error)
 
     async def _rewrite(self, hosted: HostedReplica) -> None:
         """Copy all rows into an encrypted store and swap it in, unless the partition has split meanwhile."""
@@ -155,6 +158,8 @@ def _may_rewrite(hosted: HostedReplica) -> bool:
     replica has deleted its items (`released_at`).
     """
     machine = hosted.partition
+    if hosted.errors.pause_s(ReplicaWork.ENCRYPTION):
+        return False
     if not _has_plain_store(hosted) or machine.applied_schema is None or machine.applied_schema.encryption is None:
         return False
     is_being_read = machine.observers or hosted.unverified_copies

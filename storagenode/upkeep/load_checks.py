@@ -7,12 +7,15 @@ damage is not reported to the job, but starts the replica's repair. A replica is
 from __future__ import annotations
 
 import asyncio
+from functools import partial
 
 from trizone.cluster.blocks.store_checks import ANSWER_AFTER_S
 from trizone.cluster.runtime.pace import JobSteps, TimeShare
 from trizone.cluster.wire import node_pb2
 from trizone.storagenode.core.store_errors import DAMAGE, StoreError
+from trizone.storagenode.replicas.containment import retrying
 from trizone.storagenode.replicas.hosted import HostedReplica
+from trizone.storagenode.replicas.incidents import ReplicaWork
 from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.replicas.states import StorePurpose
 from trizone.storagenode.storage.integrity.verification import STEP_ROWS, Verification
@@ -40,7 +43,8 @@ class LoadChecks:
         if hosted is None:
             return node_pb2.VerifyReply(has_ended=True).SerializeToString()
         if (check := self._checks.get(hosted.partition_id)) is None:
-            check = self._checks[hosted.partition_id] = self._tasks.essential(self._check(hosted))
+            checking = retrying(hosted, ReplicaWork.SCRUB, partial(self._check, hosted))
+            check = self._checks[hosted.partition_id] = self._tasks.essential(checking)
         await asyncio.wait([check], timeout=ANSWER_AFTER_S)
         # A `reason` means that this node is impaired, as by a slow disk. It then serves no reads while others can, so
         # no job waits for it.

@@ -7,6 +7,8 @@ arrive. If they grow too large before that, a follower replaces its store with i
 The keys are a table's encryption keys. The *key ring* fetches them from the key service and caches them; a node without
 a key service has none. `store.keys.record` names the keys that a store needs, and is None without encryption. Keys may
 be *missing* on this node alone, so another replica should lead. If they are *refused*, the others are locked too.
+
+An unforeseen error locks a replica as well: for a moment after deciding a write, and for good if it halts (`halts.py`).
 """
 
 from __future__ import annotations
@@ -19,10 +21,12 @@ from trizone.cluster.runtime.waiting import wait_at_most
 from trizone.storagenode.core.store_errors import DAMAGE, StoreFull, StoreLocked
 from trizone.storagenode.replicas.health import Damage
 from trizone.storagenode.replicas.hosted import HostedReplica
+from trizone.storagenode.replicas.incidents import ReplicaWork
 from trizone.storagenode.replicas.node_parts import NodeParts
-from trizone.storagenode.replicas.states import ReplicaState
+from trizone.storagenode.replicas.states import ReplicaState, StorePurpose
 from trizone.storagenode.snapshots.installer import Installer
 from trizone.storagenode.state.locked import LockedMachine
+from trizone.storagenode.upkeep.halts import Halts
 
 CHECK_SECONDS: Final = 0.25
 """The pause between looks while a replica is locked, and how long a leader waits for keys before it hands over."""
@@ -38,7 +42,7 @@ _log = logging.getLogger(__name__)
 class Locking:
     """Follows the key ring for all replicas of a node."""
 
-    def __init__(self, parts: NodeParts, installer: Installer) -> None:
+    def __init__(self, parts: NodeParts, installer: Installer, halts: Halts) -> None:
         self._keys = parts.keys
         self._clock = parts.clock
         self._tasks = parts.tasks
@@ -46,6 +50,7 @@ class Locking:
         self._replicas = parts.replicas
         self._hand_overs = parts.hand_overs
         self._installer = installer
+        self._halts = halts
         self._settings = parts.settings
         self._woken = asyncio.Event()
         self._ask_at: dict[HostedReplica, float] = {}  # when each locked leader next tries to hand over
@@ -106,7 +111,9 @@ class Locking:
         pause, until = IDLE_INTERVAL_S, self._clock.boottime() + STEP_SECONDS
         for hosted in locked:
             record = hosted.store.keys.record
-            if not (hosted.store.keys.missing or hosted.health.hides_rows):  # a badly damaged store awaits its repair
+            if hosted.is_halted:  # also one that halted while it was opened, and could emit no event
+                self._halts.consider(hosted)
+            if hosted.allows(StorePurpose.UNLOCK) and not hosted.store.keys.missing:
                 # Once this pass has used up its time, the remaining replicas only ask for another pass at once.
                 pause = min(pause, self._unlock(hosted) if self._clock.boottime() <= until else 0.0)
             if hosted.locked and not (record is not None and self._keys.refusal(record.keys)):
@@ -123,7 +130,7 @@ class Locking:
         self._turns[hosted] = self._turns.pop(hosted)  # move it to the end of the line
         try:
             hosted.applying.flush()
-            if not machine.replay_some():
+            if hosted.partition is not machine or not machine.replay_some():
                 return 0.0
             if replica.role == "leader" and machine.applied.position < replica.last_position:
                 return STEP_SECONDS  # a new machine would decide writes without knowing those in flight
@@ -140,6 +147,8 @@ class Locking:
             hosted.events.damaged(hosted, Damage.DIVERGED if hosted in self._broken else Damage.STORE, reason)
             self._broken.add(hosted)
             return CHECK_SECONDS
+        except Exception as error:
+            hosted.contain(ReplicaWork.APPLYING, error, machine.applying_at)
         return IDLE_INTERVAL_S
 
     def _make_way(self, hosted: HostedReplica) -> None:
@@ -176,10 +185,7 @@ class Locking:
 
         if (hosted := max(filter(self._may_fetch, growing), key=gain, default=None)) is not None:
             self._is_fetching = True
-            # A snapshot of its own may exist up to its position.
-            hosted.replica.snapshots.request_repair(hosted.partition.applied.position + 1)
-            hosted.touch()
-            self._tasks.essential(self._fetch(hosted, hosted.replica.leader))
+            self._tasks.essential(self._fetch(hosted))
 
     def _may_fetch(self, hosted: HostedReplica) -> bool:
         """Return whether this is a follower that could shed its deferred entries by fetching its leader's snapshot.
@@ -189,15 +195,13 @@ class Locking:
         replica, keys, deferred = hosted.replica, hosted.store.keys, _deferred_bytes(hosted)
         if replica.leader in (0, replica.replica) or replica.wanted_snapshot is not None or hosted.health.is_damaged:
             return False
-        if not keys.missing or (keys.record is not None and self._keys.refusal(keys.record.keys)):
+        if not (keys.missing or hosted.is_halted) or (keys.record is not None and self._keys.refusal(keys.record.keys)):
             return False  # it is replaying them, or its leader is locked too
         adds_data = self._space.short and deferred <= hosted.partition.applied.size
         return deferred > 2 * self._left_by_fetch.get(hosted, 0) and not adds_data
 
-    async def _fetch(self, hosted: HostedReplica, source: int) -> None:
-        await self._installer.mend(hosted, source)
-        hosted.replica.snapshots.cancel_repair()
-        hosted.touch()
+    async def _fetch(self, hosted: HostedReplica) -> None:
+        await self._installer.take_leaders_state(hosted)
         self._left_by_fetch[hosted] = _deferred_bytes(hosted)
         self._is_fetching = False
         self.wake()

@@ -20,6 +20,7 @@ from trizone.storagenode.core.log_errors import LogCorrupt, LogError, LogUnreada
 from trizone.storagenode.core.store_errors import is_out_of_space
 from trizone.storagenode.replicas.health import Blocked, Damage, Found, HealthState, NoSource
 from trizone.storagenode.replicas.hosted import HostedReplica
+from trizone.storagenode.replicas.incidents import ReplicaWork
 from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.replicas.replacing.causes import Cause
 from trizone.storagenode.replicas.replacing.replacer import Replacement
@@ -119,6 +120,8 @@ class Repairs:
                         raise
                     self._copier.space.write_failed(error)  # the replica keeps its snapshot and waits
                     self._block(hosted, NEEDS_SPACE)
+                except Exception as error:
+                    hosted.contain(ReplicaWork.REBUILD, error)
                 if hosted.needs_repair:
                     await asyncio.sleep(pause_s)
         finally:

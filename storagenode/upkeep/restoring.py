@@ -12,6 +12,7 @@ from functools import partial
 
 from trizone.storagenode.core.store_errors import StoreError, is_out_of_space
 from trizone.storagenode.replicas.hosted import HostedReplica
+from trizone.storagenode.replicas.incidents import ReplicaWork
 from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.replicas.replacing.causes import Cause
 from trizone.storagenode.replicas.replacing.replacer import HalfReplaced, NoRoom, Replacement
@@ -47,6 +48,8 @@ async def _attempt(parts: NodeParts, copier: SnapshotCopier, hosted: HostedRepli
             return False
         if hosted.awaits_restore:
             await parts.executor.run(partial(reject_snapshot, parts.folder, snapshot, error))
+    except Exception as error:  # the snapshot stays, for a restart with mended code
+        hosted.contain(ReplicaWork.REBUILD, error)
     if hosted.awaits_restore:  # a successful swap ends the wait, so the snapshot was of no use
         hosted.stop_awaiting(Cause.POSTPONED)
         if choose_sources(Offers(hosted.replica.first_position, hosted.store.applied().position)):

@@ -12,7 +12,9 @@ import asyncio
 from typing import Final, NamedTuple
 
 from trizone.cluster.features import Feature
+from trizone.storagenode.replicas.containment import containing
 from trizone.storagenode.replicas.hosted import HostedReplica
+from trizone.storagenode.replicas.incidents import ReplicaWork
 from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.state.commands.forgetting import FORGET_PAYLOAD
 
@@ -42,15 +44,16 @@ class RetryExpiry:
             await asyncio.sleep(QUIET_S)
             seen_before, seen = seen, set()
             for hosted in self._replicas:
-                hosted.partition.deduplication.unwritten.expire()
-                if not self._may_forget(hosted):
-                    continue
-                ids = hosted.partition.deduplication.applied
-                last = LastWrite(hosted.partition_id, hosted.replica.epoch, ids.last_position)
-                seen.add(last)
-                if last in seen_before:
-                    hosted.propose(FORGET_PAYLOAD)
-                    await asyncio.sleep(0)
+                with containing(hosted, ReplicaWork.RETRIES):
+                    hosted.partition.deduplication.unwritten.expire()
+                    if not self._may_forget(hosted):
+                        continue
+                    ids = hosted.partition.deduplication.applied
+                    last = LastWrite(hosted.partition_id, hosted.replica.epoch, ids.last_position)
+                    seen.add(last)
+                    if last in seen_before:
+                        hosted.propose(FORGET_PAYLOAD)
+                        await asyncio.sleep(0)
 
     def _may_forget(self, hosted: HostedReplica) -> bool:
         """Return whether this is a serving, unsplit leader that has applied ids, none in flight, and can log FORGET."""

@@ -14,7 +14,9 @@ from typing import Final
 from trizone.cluster.features import Feature
 from trizone.cluster.runtime.clock import Trust
 from trizone.dynamo.codec import stamp_milliseconds
+from trizone.storagenode.replicas.containment import containing
 from trizone.storagenode.replicas.hosted import HostedReplica
+from trizone.storagenode.replicas.incidents import ReplicaWork
 from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.state.clock_history import is_future
 
@@ -41,8 +43,9 @@ class Rewinding:
         while True:
             await asyncio.sleep(CHECK_INTERVAL_S)
             for hosted in self._replicas:
-                if hosted.serving and self.check(hosted, int(self._clock.wall() * 1000)):
-                    await asyncio.sleep(0)
+                with containing(hosted, ReplicaWork.CLOCK):
+                    if hosted.serving and self.check(hosted, int(self._clock.wall() * 1000)):
+                        await asyncio.sleep(0)
 
     def check(self, hosted: HostedReplica, wall_ms: int) -> bool:
         """Rewind a leader's clock if it is far ahead of a time that two zones confirm. Return whether it did."""

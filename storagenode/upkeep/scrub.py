@@ -19,8 +19,10 @@ from trizone.cluster.runtime.pace import Pace
 from trizone.cluster.wire import replication_pb2
 from trizone.storagenode.core.log_errors import LogCorrupt, LogTrimmed
 from trizone.storagenode.core.store_errors import DAMAGE, StoreLocked
+from trizone.storagenode.replicas.containment import containing
 from trizone.storagenode.replicas.health import Damage
 from trizone.storagenode.replicas.hosted import HostedReplica
+from trizone.storagenode.replicas.incidents import ReplicaWork
 from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.replicas.states import ReplicaState, StorePurpose
 from trizone.storagenode.snapshots.walking import ROW_BYTES, steps
@@ -111,7 +113,8 @@ class Scrub:
         """Check these replicas, and return those that lack their keys, as all encrypted ones do just after a start."""
         locked = []
         for hosted in replicas:
-            await self.check(hosted)
+            with containing(hosted, ReplicaWork.SCRUB):
+                await self.check(hosted)
             if ReplicaState.LOCKED in hosted.states:
                 locked.append(hosted)
         return locked
@@ -207,7 +210,8 @@ class Scrub:
             hosted_now = self._replicas.get(partition)
             if hosted_now is not None and hosted_now.serving:
                 sums[hosted_now.replica.replica] = own_sums[partition]
-                await self._act_on_sums(hosted_now, sums)
+                with containing(hosted_now, ReplicaWork.SCRUB):
+                    await self._act_on_sums(hosted_now, sums)
 
     def _new_request(self, node: int) -> replication_pb2.SumsRequest:
         return replication_pb2.SumsRequest(cluster_id=self._cluster_id, from_node=self._node, to_node=node)

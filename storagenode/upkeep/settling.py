@@ -22,7 +22,9 @@ from trizone.cluster.requests.executor import Executor as RequestExecutor
 from trizone.cluster.runtime.running_time import RunningTime
 from trizone.cluster.settlement import finish, settle
 from trizone.dynamo.errors import ApiError
+from trizone.storagenode.replicas.containment import containing
 from trizone.storagenode.replicas.hosted import HostedReplica
+from trizone.storagenode.replicas.incidents import ReplicaWork
 from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.upkeep.ledger_sweep import LedgerSweep
 
@@ -73,12 +75,13 @@ class TransactionResolver:
         previous, self._watches = self._watches, {}
         for hosted in self._watchlist():
             partition = hosted.partition_id
-            if hosted.partition.marks and hosted.partition.split is None:
-                self._sweep_marks(hosted, previous.get(partition, {}))
-            if not hosted.owns_keys:  # it is no serving leader, or a split is closing or has closed it
-                self._ledger.walks.pop(partition, None)
-            elif _is_ledger(hosted):
-                self._sweep_ledger(hosted)
+            with containing(hosted, ReplicaWork.TRANSACTIONS):
+                if hosted.partition.marks and hosted.partition.split is None:
+                    self._sweep_marks(hosted, previous.get(partition, {}))
+                if not hosted.owns_keys:  # it is no serving leader, or a split is closing or has closed it
+                    self._ledger.walks.pop(partition, None)
+                elif _is_ledger(hosted):
+                    self._sweep_ledger(hosted)
 
     def _start(self, hosted: HostedReplica, attempt: bytes, work: Coroutine[Any, Any, None]) -> None:
         """Start this work in the background, unless it is already running or the concurrency limit is reached."""
@@ -87,15 +90,17 @@ class TransactionResolver:
             work.close()
             return
         self._running.add(key)
-        self._tasks.essential(self._run_work(key, work))
+        self._tasks.essential(self._run_work(hosted, key, work))
 
-    async def _run_work(self, key: tuple[int, bytes], work: Coroutine[Any, Any, None]) -> None:
+    async def _run_work(self, hosted: HostedReplica, key: tuple[int, bytes], work: Coroutine[Any, Any, None]) -> None:
         """Run what `_start` has admitted, and free its place afterwards."""
         try:
             await work
             self.resolved += 1
         except ApiError as error:  # the next sweep tries again
             _log.debug("a transaction in partition %d is not settled yet: %s", key[0], error)
+        except Exception as error:
+            hosted.contain(ReplicaWork.TRANSACTIONS, error)
         finally:
             self._running.discard(key)
 

@@ -18,8 +18,10 @@ from typing import Final
 from trizone.cluster.runtime.clock import Clock, may_delete_by_age
 from trizone.dynamo.codec import header_of, stamp_milliseconds
 from trizone.storagenode.core.store_errors import DAMAGE
+from trizone.storagenode.replicas.containment import containing
 from trizone.storagenode.replicas.directory import ReplicaDirectory
 from trizone.storagenode.replicas.hosted import HostedReplica
+from trizone.storagenode.replicas.incidents import ReplicaWork
 from trizone.storagenode.state.expiry import row_keys
 from trizone.storagenode.storage.integrity.verification import Verification
 from trizone.storagenode.upkeep.expiry_guard import ExpiryGuard
@@ -53,8 +55,13 @@ class TimeToLive:
             for partition in self._spared.keys() - {hosted.partition_id for hosted in replicas}:
                 del self._spared[partition]
             for hosted in replicas:
-                if hosted.partition.expiry is not None and hosted.owns_keys:
-                    await self.sweep(hosted)
+                if (
+                    hosted.partition.expiry is not None
+                    and hosted.owns_keys
+                    and not hosted.errors.pause_s(ReplicaWork.EXPIRY)
+                ):
+                    with containing(hosted, ReplicaWork.EXPIRY):
+                        await self.sweep(hosted)
                     await asyncio.sleep(0)
 
     async def sweep(self, hosted: HostedReplica, *, spares: bool = True) -> bool:

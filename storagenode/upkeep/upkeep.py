@@ -12,6 +12,7 @@ from trizone.storagenode.snapshots.snapshots import Snapshots
 from trizone.storagenode.storage.checkpoints.schedule import Schedule
 from trizone.storagenode.upkeep.checkpointing import Checkpointing
 from trizone.storagenode.upkeep.expiry_guard import ExpiryGuard
+from trizone.storagenode.upkeep.halts import Halts
 from trizone.storagenode.upkeep.locking import Locking
 from trizone.storagenode.upkeep.repair import Repairs
 from trizone.storagenode.upkeep.restoring import restore_postponed
@@ -37,7 +38,8 @@ class NodeUpkeep:
         self.settling = TransactionResolver(parts, calls)
         guard = ExpiryGuard(parts.clock, parts.topology, parts.settings.region_retention)
         self.expiry = TimeToLive(parts.clock, parts.replicas, parts.settings.ttl_sweep_interval, guard)
-        self.locking = Locking(parts, snapshots.installer)  # of replicas that lack their encryption keys
+        self.halts = Halts(parts, snapshots)
+        self.locking = Locking(parts, snapshots.installer, self.halts)  # of replicas that lack their encryption keys
         self.rewinding = Rewinding(parts)  # of partitions' clocks that are in the future
         self.loops = [self.scrub.run, self.scrub.run_comparing, self.settling.run, self.expiry.run, self.locking.run]
         self.loops += [self.rewinding.run, partial(restore_postponed, parts, snapshots.copier)]

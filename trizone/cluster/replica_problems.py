@@ -7,6 +7,7 @@ from typing import Final
 class ReplicaProblem(StrEnum):
     """The problem of one replica, which `REMEDIES` explains. The values appear in reports, metrics and the status."""
 
+    HALTED = "halted"
     STRANDED = "stranded"
     REPAIRING = "repairing"
     WAITING = "waiting"
@@ -15,6 +16,7 @@ class ReplicaProblem(StrEnum):
     FULL = "full"
     LOCKED = "locked"
     REPLAYING = "replaying"
+    FAILING = "failing"
 
 
 REMEDIES: Final[dict[str, str]] = {
@@ -32,4 +34,13 @@ REMEDIES: Final[dict[str, str]] = {
     ReplicaProblem.FULL: "It cannot store writes. Make room on the node's disk.",
     ReplicaProblem.LOCKED: "It lacks its table's keys. Check the key service.",
     ReplicaProblem.REPLAYING: "It serves again once it has applied its log.",
+    ReplicaProblem.HALTED: (
+        "This is a bug; the node's log has the traceback. Restart with a fixed release, or restore or delete the table."
+    ),
+    ReplicaProblem.FAILING: "This is a bug; the node's log has the traceback. The replica's other work goes on.",
 }
+
+
+def error_detail(work: str, position: int, error_type: str) -> str:
+    """Describe an unforeseen error for the operator."""
+    return f"unforeseen {error_type} in {work} at position {position}"

@@ -234,6 +234,18 @@ def internal(
     return ApiError("InternalServerError", message, status=500)
 
 
+def halted(partition: int, position: int) -> ApiError:
+    """`InternalServerError` for a partition whose replicas cannot apply an entry of their log."""
+    message = f"Partition {partition} is halted by an unforeseen error at position {position}; see trizone status"
+    return ApiError("InternalServerError", message, status=500, reason=Reason.CORRUPT)
+
+
+def unforeseen(partition: int) -> ApiError:
+    """`InternalServerError` for a request that has raised an exception in a storage node."""
+    message = f"The request met an unforeseen error in partition {partition}; see trizone status"
+    return ApiError("InternalServerError", message, status=500, reason=Reason.CORRUPT)
+
+
 def corrupt() -> ApiError:
     """`InternalServerError` for data that no replica has intact."""
     message = "The data is damaged on every replica; the log of the storage nodes says what can be done"

@@ -17,7 +17,7 @@ class Reason(StrEnum):
     """Why a request failed. The values are sent to other processes, so they never change."""
 
     CORRUPT = "corrupt"
-    """No replica has the data intact."""
+    """No replica has the data intact, or a bug keeps it from being served. Any kind of call can fail in this way."""
     REPLY_TRIMMED = "reply-trimmed"
     """The write is a retry of one that was applied, and the first reply is no longer stored."""
     MAY_REPEAT = "may-repeat"

@@ -19,7 +19,7 @@ from functools import partial
 from typing import Final
 
 from trizone.cluster.runtime.executor import BlockingExecutor
-from trizone.storagenode.core.store_errors import DAMAGE, is_out_of_space
+from trizone.storagenode.core.store_errors import is_out_of_space
 from trizone.storagenode.replicas.flusher import Flusher
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.replacing.causes import RULES, Cause, Resumption, Room
@@ -27,7 +27,7 @@ from trizone.storagenode.space.disk_space import RETRY_SECONDS, DiskSpace
 from trizone.storagenode.state.partition import PartitionMachine
 from trizone.storagenode.state.writes.deduplication import STEP_IDS, IdReader
 from trizone.storagenode.storage.snapshot_manifest import Manifest
-from trizone.storagenode.storage.store import Restoration, Staged, Store, StoreBroken, StoreError, StoreFull
+from trizone.storagenode.storage.store import Restoration, Staged, Store, StoreBroken, StoreFull
 
 SWAP_TIMEOUT_S: Final = 30.0
 """How long a recorded snapshot's swap waits for space. A restart may help after that, as it can free the old store."""
@@ -111,7 +111,8 @@ class Replacer:
 
     async def _record_and_swap(self, hosted: HostedReplica, manifest: Manifest, restoration: Restoration) -> bool:
         """Record a peer's snapshot in the log, durably, and swap. Return whether the replica is still there."""
-        hosted.record_snapshot(manifest)
+        with _without_way_back(hosted):
+            hosted.record_snapshot(manifest)
         await self._flusher.flushed()
         waited_s = 0.0
         with _without_way_back(hosted):
@@ -133,10 +134,10 @@ class Replacer:
 
 @contextmanager
 def _without_way_back(hosted: HostedReplica) -> Iterator[None]:
-    """Turn the errors of disks and stores into HalfReplaced."""
+    """Turn any error into HalfReplaced, which no caller contains."""
     try:
         yield
-    except (OSError, StoreError) as error:
+    except Exception as error:
         raise HalfReplaced(f"the store of partition {hosted.partition_id} could not be replaced: {error}") from error
 
 
@@ -184,7 +185,7 @@ async def _read_ids(replacement: Replacement, new: Store) -> IdReader | None:
         ids = IdReader(new)
         while not ids.step(new, STEP_IDS):  # noqa: ASYNC110  it waits for nothing
             await asyncio.sleep(0)
-    except DAMAGE:  # the state machine meets it again, and has it repaired
+    except Exception:  # the state machine meets it again, and has the replica repaired or halted
         return None
     return ids
 

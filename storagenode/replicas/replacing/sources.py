@@ -9,6 +9,9 @@ from __future__ import annotations
 from enum import Enum, auto
 from typing import NamedTuple
 
+from trizone.replication.messages import VoteRequest
+from trizone.replication.replica import Replica
+
 
 class Local(Enum):
     """The sources on the replica's own node."""
@@ -52,3 +55,18 @@ def choose_sources(offers: Offers) -> list[Local | int]:
     }
     replicas = (0 if offers.hears_leader else offers.live_peer, offers.leader, *offers.peers)
     return [*(source for source in Local if is_usable[source]), *dict.fromkeys(filter(None, replicas))]
+
+
+def needs_state_of(replica: Replica, candidate: VoteRequest) -> bool:
+    """Return whether to fetch the candidate's snapshot, because otherwise neither of the two can become leader.
+
+    That is so if this replica lacks its state, and the candidate lacks entries of this log.
+    """
+    log = replica.log
+    return (
+        replica.lacks_state
+        and replica.wanted_snapshot is not None
+        and replica.wanted_snapshot <= candidate.last_position
+        and not replica.membership.is_log_only(candidate.sender)
+        and (candidate.last_epoch, candidate.last_position) < (log.last_epoch, log.last_position)
+    )

@@ -13,6 +13,7 @@ from collections import Counter
 from collections.abc import Callable, Coroutine, Mapping
 from contextlib import ExitStack
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 from random import Random
 from typing import Any
@@ -43,6 +44,7 @@ from trizone.router.service import Router
 from trizone.storagenode.core.identity import IdentityError
 from trizone.storagenode.core.log_errors import LogError, LogFull
 from trizone.storagenode.node import Seams, StorageNode
+from trizone.storagenode.replicas.error_log import tell_tests
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.storage.store import StoreError, Stores
 
@@ -199,6 +201,7 @@ class NodeMember(Member):
             restored_at_start_bytes=1 << 30 if self.name == "node-a" else 0,
             lazy_partitions=self._cluster.is_lazy,
             cpu_seconds=lambda: process.cpu_s,
+            on_error=partial(_fail_run, process),
         )
         self.node = StorageNode(self._settings, seams)
         process.start(self._live(self.node))
@@ -354,6 +357,12 @@ class NodeMember(Member):
         self.memory_stores = MemoryStores()
         if self.folder is not None:
             self.store_disk.wipe()
+
+
+def _fail_run(process: Process, error: Exception) -> None:
+    """Count an error that a node has contained like one that has ended a task."""
+    process.failed(process.name, error)
+    tell_tests(error)
 
 
 class AutoAdminMember(Member):

@@ -10,6 +10,7 @@ from unittest.mock import patch
 
 from tests.support.simulated.process import Process
 from tests.support.simulated.virtual_loop import VirtualLoop
+from tests.support.unforeseen import expecting_errors
 
 
 class _CutShort(BaseException):
@@ -37,7 +38,7 @@ def observing():
     """Yield the observation of the block. An exception in it becomes a finding."""
     seen = Observation()
     try:
-        with _logged_errors(seen.note), _failed_tasks(seen.note):
+        with _logged_errors(seen.note), _failed_tasks(seen.note), expecting_errors():
             yield seen
     except (Exception, _CutShort) as error:
         seen.note(error)

@@ -32,7 +32,7 @@ class Process:
         """While it works: the callbacks that wait for that to end."""
         self.cpu_s = 0.0
         """The virtual time for which it has worked."""
-        self._failed = failed
+        self.failed = failed
         self._held: list[asyncio.Handle] = []
         self._tasks: dict[asyncio.Task[Any], None] = {}
         self.context = copy_context()
@@ -63,7 +63,7 @@ class Process:
     def _ended(self, task: asyncio.Task[Any]) -> None:
         self._tasks.pop(task, None)
         if not task.cancelled() and (error := task.exception()) is not None and not self.dead:
-            self._failed(self.name, error)
+            self.failed(self.name, error)
 
     def stop(self) -> None:
         """SIGSTOP: nothing runs, and time goes on."""
@@ -85,7 +85,7 @@ class Process:
     async def kill(self) -> None:
         """SIGKILL. Its network and disk must be dead by now: tasks are unwound so that files get closed, and whatever
         they try on their way out must reach nobody."""
-        self._failed, self.dying = _nobody_cares, True
+        self.failed, self.dying = _nobody_cares, True
         self._held, self.backlog = [*self._held, *(self.backlog or ())], None
         self.resume()
         for _ in range(_DYING_TURNS_MAX):

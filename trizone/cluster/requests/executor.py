@@ -24,7 +24,7 @@ from itertools import count
 from typing import Protocol, TypeAlias
 
 from trizone.cluster.catalog.topology import Partition, Topology
-from trizone.cluster.failures import is_corruption
+from trizone.cluster.failures import error_of, is_corruption
 from trizone.cluster.features import Feature
 from trizone.cluster.key_range import Split
 from trizone.cluster.net.transport import Transport
@@ -52,7 +52,7 @@ from trizone.cluster.requests.trails import NOTED_CALL_S, AttemptOutcome, CallTr
 from trizone.cluster.runtime.clock import Clock
 from trizone.cluster.runtime.pace import ClientActivity
 from trizone.cluster.wire import common_pb2, storage_pb2
-from trizone.dynamo.errors import ApiError, corrupt, overloaded, unavailable
+from trizone.dynamo.errors import ApiError, overloaded, unavailable
 
 TICK_INTERVAL_S = 0.020
 """Seconds between checks for ended backoffs and silent nodes while requests are outstanding."""
@@ -338,7 +338,8 @@ class Executor:
                     self._routes.last_resorts.pop(request.partition.id, None)
                 self.trails.call_answered(request, reply, self._clock.boottime())
                 # Any kind of call can meet damage, and a caller that expects no failure would see an empty result.
-                self._finish(request, corrupt() if result == "failure" and is_corruption(reply.failure) else reply)
+                is_error = result == "failure" and is_corruption(reply.failure)
+                self._finish(request, error_of(reply.failure) if is_error else reply)
             else:
                 self._finish(request, reply)
 

@@ -188,7 +188,7 @@ class SplitReport(_message.Message):
     def __init__(self, split: _Optional[_Union[_common_pb2.Split, _Mapping]] = ..., done: _Optional[int] = ..., total: _Optional[int] = ..., obstacle: _Optional[str] = ..., impossible: bool = ..., sealed_at: _Optional[int] = ..., members: _Optional[_Iterable[_Union[SplitMember, _Mapping]]] = ..., retirable: bool = ...) -> None: ...
 
 class ReplicaReport(_message.Message):
-    __slots__ = ("partition", "replica", "role", "epoch", "leader_replica", "position", "applied", "items", "size", "serving", "filled_indexes", "jobs", "membership_version", "voters", "old_voters", "learners", "lacks_state", "log_only", "locked", "split", "trouble", "trouble_detail", "last_epoch", "pending_membership", "has_own_state", "prepared", "newer_keys")
+    __slots__ = ("partition", "replica", "role", "epoch", "leader_replica", "position", "applied", "items", "size", "serving", "filled_indexes", "jobs", "membership_version", "voters", "old_voters", "learners", "lacks_state", "log_only", "locked", "split", "trouble", "trouble_detail", "last_epoch", "pending_membership", "has_own_state", "prepared", "newer_keys", "errors")
     PARTITION_FIELD_NUMBER: _ClassVar[int]
     REPLICA_FIELD_NUMBER: _ClassVar[int]
     ROLE_FIELD_NUMBER: _ClassVar[int]
@@ -216,6 +216,7 @@ class ReplicaReport(_message.Message):
     HAS_OWN_STATE_FIELD_NUMBER: _ClassVar[int]
     PREPARED_FIELD_NUMBER: _ClassVar[int]
     NEWER_KEYS_FIELD_NUMBER: _ClassVar[int]
+    ERRORS_FIELD_NUMBER: _ClassVar[int]
     partition: int
     replica: int
     role: str
@@ -243,7 +244,20 @@ class ReplicaReport(_message.Message):
     has_own_state: bool
     prepared: int
     newer_keys: bytes
-    def __init__(self, partition: _Optional[int] = ..., replica: _Optional[int] = ..., role: _Optional[str] = ..., epoch: _Optional[int] = ..., leader_replica: _Optional[int] = ..., position: _Optional[int] = ..., applied: _Optional[int] = ..., items: _Optional[int] = ..., size: _Optional[int] = ..., serving: bool = ..., filled_indexes: _Optional[_Iterable[int]] = ..., jobs: _Optional[_Iterable[_Union[JobProgress, _Mapping]]] = ..., membership_version: _Optional[int] = ..., voters: _Optional[_Iterable[int]] = ..., old_voters: _Optional[_Iterable[int]] = ..., learners: _Optional[_Iterable[int]] = ..., lacks_state: bool = ..., log_only: bool = ..., locked: bool = ..., split: _Optional[_Union[SplitReport, _Mapping]] = ..., trouble: _Optional[str] = ..., trouble_detail: _Optional[str] = ..., last_epoch: _Optional[int] = ..., pending_membership: _Optional[bytes] = ..., has_own_state: bool = ..., prepared: _Optional[int] = ..., newer_keys: _Optional[bytes] = ...) -> None: ...
+    errors: _containers.RepeatedCompositeFieldContainer[ReplicaError]
+    def __init__(self, partition: _Optional[int] = ..., replica: _Optional[int] = ..., role: _Optional[str] = ..., epoch: _Optional[int] = ..., leader_replica: _Optional[int] = ..., position: _Optional[int] = ..., applied: _Optional[int] = ..., items: _Optional[int] = ..., size: _Optional[int] = ..., serving: bool = ..., filled_indexes: _Optional[_Iterable[int]] = ..., jobs: _Optional[_Iterable[_Union[JobProgress, _Mapping]]] = ..., membership_version: _Optional[int] = ..., voters: _Optional[_Iterable[int]] = ..., old_voters: _Optional[_Iterable[int]] = ..., learners: _Optional[_Iterable[int]] = ..., lacks_state: bool = ..., log_only: bool = ..., locked: bool = ..., split: _Optional[_Union[SplitReport, _Mapping]] = ..., trouble: _Optional[str] = ..., trouble_detail: _Optional[str] = ..., last_epoch: _Optional[int] = ..., pending_membership: _Optional[bytes] = ..., has_own_state: bool = ..., prepared: _Optional[int] = ..., newer_keys: _Optional[bytes] = ..., errors: _Optional[_Iterable[_Union[ReplicaError, _Mapping]]] = ...) -> None: ...
+
+class ReplicaError(_message.Message):
+    __slots__ = ("work", "position", "type", "halts")
+    WORK_FIELD_NUMBER: _ClassVar[int]
+    POSITION_FIELD_NUMBER: _ClassVar[int]
+    TYPE_FIELD_NUMBER: _ClassVar[int]
+    HALTS_FIELD_NUMBER: _ClassVar[int]
+    work: str
+    position: int
+    type: str
+    halts: bool
+    def __init__(self, work: _Optional[str] = ..., position: _Optional[int] = ..., type: _Optional[str] = ..., halts: bool = ...) -> None: ...
 
 class CatalogRequest(_message.Message):
     __slots__ = ("cluster_id", "epoch", "version")

@@ -92,7 +92,7 @@ class Append(_message.Message):
     def __init__(self, partition: _Optional[int] = ..., from_replica: _Optional[int] = ..., to_replica: _Optional[int] = ..., epoch: _Optional[int] = ..., previous_position: _Optional[int] = ..., previous_epoch: _Optional[int] = ..., commit: _Optional[int] = ..., entries: _Optional[bytes] = ..., lowest: bool = ..., membership: _Optional[bytes] = ..., held: _Optional[int] = ...) -> None: ...
 
 class SnapshotRequest(_message.Message):
-    __slots__ = ("cluster_id", "from_node", "to_node", "partition", "position", "manifest", "chunk", "commit", "commit_epoch", "damaged", "epoch")
+    __slots__ = ("cluster_id", "from_node", "to_node", "partition", "position", "manifest", "chunk", "commit", "commit_epoch", "damaged", "epoch", "only_if_serving")
     CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
     FROM_NODE_FIELD_NUMBER: _ClassVar[int]
     TO_NODE_FIELD_NUMBER: _ClassVar[int]
@@ -104,6 +104,7 @@ class SnapshotRequest(_message.Message):
     COMMIT_EPOCH_FIELD_NUMBER: _ClassVar[int]
     DAMAGED_FIELD_NUMBER: _ClassVar[int]
     EPOCH_FIELD_NUMBER: _ClassVar[int]
+    ONLY_IF_SERVING_FIELD_NUMBER: _ClassVar[int]
     cluster_id: str
     from_node: int
     to_node: int
@@ -115,7 +116,8 @@ class SnapshotRequest(_message.Message):
     commit_epoch: int
     damaged: bool
     epoch: int
-    def __init__(self, cluster_id: _Optional[str] = ..., from_node: _Optional[int] = ..., to_node: _Optional[int] = ..., partition: _Optional[int] = ..., position: _Optional[int] = ..., manifest: _Optional[bytes] = ..., chunk: _Optional[int] = ..., commit: _Optional[int] = ..., commit_epoch: _Optional[int] = ..., damaged: bool = ..., epoch: _Optional[int] = ...) -> None: ...
+    only_if_serving: bool
+    def __init__(self, cluster_id: _Optional[str] = ..., from_node: _Optional[int] = ..., to_node: _Optional[int] = ..., partition: _Optional[int] = ..., position: _Optional[int] = ..., manifest: _Optional[bytes] = ..., chunk: _Optional[int] = ..., commit: _Optional[int] = ..., commit_epoch: _Optional[int] = ..., damaged: bool = ..., epoch: _Optional[int] = ..., only_if_serving: bool = ...) -> None: ...
 
 class SnapshotReply(_message.Message):
     __slots__ = ("state", "manifest", "chunk", "data", "busy")

@@ -1,0 +1,1 @@
+"""An unforeseen error stays with its replica or feed."""
