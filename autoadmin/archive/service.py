@@ -268,14 +268,14 @@ class ArchiveService:
     def _may_delete(self, manifest: TableManifest, cut: Cut) -> bool:
         """Return whether the archive can restore `cut`, and no longer needs the live table.
 
-        Unfinished backups need it, and so does the snapshot that replaces damaged objects. A locked table cannot be
-        read for those, so it only needs a current snapshot from after its encryption began (`sealed_since`).
+        Unfinished backups need it, and so does the snapshot that replaces damaged objects. A locked or halted table
+        cannot be read for those, so it only needs a current snapshot from after its encryption began (`sealed_since`).
         """
         if not manifest.covers(cut.source.period):
             return False
-        is_locked = bool(lock_reason(self._control.topology, cut.source.table))
+        topology, table = self._control.topology, cut.source.table
         # `snapshots[-1].first` is the time at which the newest snapshot began.
-        if is_locked:
+        if lock_reason(topology, table) or self._control.view.is_halted(topology, table):
             return manifest.is_current and manifest.snapshots[-1].first >= manifest.sealed_since
         has_snapshot_after_damage = manifest.snapshots[-1].first >= manifest.damaged_at
         return cut.exact and has_snapshot_after_damage and not self._table_needs(cut.source.table).is_backing_up

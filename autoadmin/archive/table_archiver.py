@@ -247,8 +247,9 @@ class TableArchiver:
         if not needs.follows:
             await self._stop_following()
             self._next_copy_at = self._context.clock.boottime() + self._idle_pause_s()
-        # The table is locked, because its encryption key cannot be used.
-        elif lock_reason(self._context.control.topology, self._table):  # the nodes keep the changes that are left
+        elif self._is_unreadable(
+            for_deletion=bool(waiting) and self._must_verify
+        ):  # the nodes keep the changes that are left
             self._changes = self._snapshot = None
             self._next_copy_at = self._context.clock.boottime() + self._idle_pause_s()
             cut = Cut(writer.folder.moment(self.manifest, self.manifest.latest), 0, 0, exact=False)
@@ -298,6 +299,15 @@ class TableArchiver:
         if self._needs().follows:
             _log.warning("table %d loses its recovery window and unfinished backups: %s", self._table, gap)
         await self._stop_following()
+
+    def _is_unreadable(self, *, for_deletion: bool) -> bool:
+        """Return whether to settle for what is archived, because the table's key cannot be used or the table is halted.
+
+        Until a halted table is deleted, its other partitions are still followed.
+        """
+        control = self._context.control
+        is_given_up = for_deletion and control.view.is_halted(control.topology, self._table)
+        return is_given_up or bool(lock_reason(control.topology, self._table))
 
     async def _use_current_keys(self) -> None:
         """Encrypt new runs with the table's current keys. A snapshot in progress that has plain runs begins again."""

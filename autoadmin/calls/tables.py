@@ -243,7 +243,8 @@ class Tables:
         def make(catalog: Catalog) -> CatalogChange:
             change = without_table(catalog, request.name, request.table_version)
             gone[:] = [catalog.topology.tables[change.update.removed_tables[0]].table]
-            if gone[0].streams:
+            # The stream of a halted table cannot be read, and its remains would keep the alert firing.
+            if gone[0].streams and not self._control.view.is_halted(catalog.topology, gone[0].id):
                 short = needing_room(self._control.situation())
                 change = with_remains(
                     catalog, change, gone[0], clock.wall(), self._settings, short, may_expire=may_delete_by_age(clock)

@@ -12,6 +12,7 @@ from dataclasses import dataclass, field, replace
 from typing import NamedTuple
 
 from trizone.cluster.catalog.topology import Partition, Topology
+from trizone.cluster.replica_problems import ReplicaProblem
 from trizone.cluster.wire import node_pb2
 
 SILENT_SECONDS = 3.0
@@ -192,6 +193,14 @@ class View:
         """The latest reports of the partition's replicas."""
         nodes = (self.nodes[place.node] for place in partition.replicas if place.node in self.nodes)
         return [seen.replicas[partition.id] for seen in nodes if partition.id in seen.replicas]
+
+    def is_halted(self, topology: Topology, table: int) -> bool:
+        """Return whether an unforeseen error has halted all running full replicas of one of the table's partitions."""
+        for partition in (*topology.partitions_of(table), *topology.sealed_partitions_of(table)):
+            problems = {report.trouble for report in self.reports(partition) if not report.log_only}
+            if problems == {ReplicaProblem.HALTED}:
+                return True
+        return False
 
     def size(self, partition: Partition) -> int | None:
         """The largest recent size of the partition's replicas, as some may lag. None if none has reported one."""

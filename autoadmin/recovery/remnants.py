@@ -55,8 +55,8 @@ class Remnant:
 
     @property
     def is_sound(self) -> bool:
-        """Whether it is not known to be damaged."""
-        return self.report.trouble not in (ReplicaProblem.STRANDED, ReplicaProblem.REPAIRING)
+        """Whether it is not known to be damaged or halted."""
+        return self.report.trouble not in (ReplicaProblem.STRANDED, ReplicaProblem.REPAIRING, ReplicaProblem.HALTED)
 
     @property
     def heirs(self) -> tuple[int, ...]:
