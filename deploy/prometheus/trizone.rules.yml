@@ -281,6 +281,15 @@ groups:
         annotations:
           summary: "{{ with $labels.region }}{{ . }}: {{ end }}{{ $value }} replicas on {{ $labels.name }} are damaged, and no other one is whole"
           runbook_url: '{{ or $externalLabels.runbook "docs/using/troubleshooting.md" }}#trizonereplicabeyondrepair'
+      - alert: TrizoneUnforeseenError
+        expr: >-
+          min by (region, table, index, partition, work)
+          (trizone_storagenode_error_position * on (instance) group_left (region) instance:trizone:info)
+        for: 1m
+        labels: { severity: page }
+        annotations:
+          summary: "{{ with $labels.region }}{{ . }}: {{ end }}Table {{ $labels.table }}{{ with $labels.index }}/{{ . }}{{ end }} has an unforeseen error in {{ $labels.work }} at position {{ $value | printf `%.0f` }} of partition {{ $labels.partition }}"
+          runbook_url: '{{ or $externalLabels.runbook "docs/using/troubleshooting.md" }}#trizoneunforeseenerror'
       - alert: TrizoneReplicaNotWorking
         expr: >-
           (trizone_storagenode_replicas_not_working > 0)

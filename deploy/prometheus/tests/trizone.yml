@@ -451,6 +451,29 @@ tests:
       - eval_time: 5m
         alertname: TrizoneReplicaBeyondRepair
         exp_alerts: []
+  - name: TrizoneUnforeseenError fires
+    interval: 1m
+    external_labels: { runbook: "https://docs.example.com/runbook" }
+    input_series:
+      - { series: 'trizone_storagenode_info{instance="n1:9090",name="node-n1",zone="a",region="us-east-1"}', values: "1x120" }
+      - { series: 'trizone_storagenode_error_position{instance="n1:9090",table="orders",partition="7",work="applying"}', values: "12345678x10" }
+    alert_rule_test:
+      - eval_time: 5m
+        alertname: TrizoneUnforeseenError
+        exp_alerts:
+          - exp_labels: { severity: page, region: us-east-1, table: orders, partition: "7", work: applying }
+            exp_annotations:
+              summary: "us-east-1: Table orders has an unforeseen error in applying at position 12345678 of partition 7"
+              runbook_url: https://docs.example.com/runbook#trizoneunforeseenerror
+  - name: TrizoneUnforeseenError stays silent
+    interval: 1m
+    input_series:
+      - { series: 'trizone_storagenode_info{instance="n1:9090",name="node-n1",zone="a",region="us-east-1"}', values: "1x120" }
+      - { series: 'trizone_storagenode_error_position{instance="n1:9090",table="orders",partition="7",work="applying"}', values: "12345678 stale" }
+    alert_rule_test:
+      - eval_time: 2m
+        alertname: TrizoneUnforeseenError
+        exp_alerts: []
   - name: TrizoneReplicaNotWorking fires
     interval: 1m
     external_labels: { runbook: "https://docs.example.com/runbook" }

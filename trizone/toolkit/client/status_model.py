@@ -19,7 +19,7 @@ from trizone.cluster.catalog.records import merge_records
 from trizone.cluster.catalog.splits import DELETED_MARK, INTERNAL_NAME
 from trizone.cluster.clients.survey import Survey
 from trizone.cluster.encryption.key_states import INACCESSIBLE
-from trizone.cluster.replica_problems import REMEDIES, ReplicaProblem
+from trizone.cluster.replica_problems import REMEDIES, ReplicaProblem, error_detail
 from trizone.cluster.wire import admin_pb2, common_pb2, node_pb2
 from trizone.dynamo.access.condition_keys import unevaluable_denies
 from trizone.dynamo.access.readings import ambiguous_policies
@@ -154,6 +154,10 @@ class NodeProblem:
     partitions: tuple[int, ...]
     detail: str
     remedy: str
+    table: str | None = None
+    work: str | None = None
+    position: int | None = None
+    """With `table` and `work`: where a replica has met an unforeseen error."""
 
 
 @dataclass(frozen=True)
@@ -244,7 +248,7 @@ def status_of(endpoint: str, survey: Survey, launched: Sequence[ProcessRecord] =
         recovery=recovery_status(records, {node.node: node.name for node in catalog.nodes}),
         jobs=JOBS.all(records),
         fork=(HISTORIES.get(records, OWN_HISTORY) or CatalogHistory()).fork,
-        problems=tuple(_problems(reports.values(), members.values(), silent)),
+        problems=(*_errors(catalog, reports.values()), *_problems(reports.values(), members.values(), silent)),
         unevaluable_denies=(*survey.unevaluable_denies, *unevaluable_denies((), definitions)),
         ambiguous_policies=(*survey.ambiguous_policies, *ambiguous_policies((), definitions)),
         unmatched_denies=tuple(sorted(set(survey.unmatched_denies))),
@@ -271,12 +275,37 @@ def _problems(
     for report in sorted(reports, key=lambda report: report.node.name):
         by_problem = defaultdict(list)
         for replica in report.replicas:
-            if replica.trouble:
+            is_listed = replica.errors and replica.trouble in (ReplicaProblem.HALTED, ReplicaProblem.FAILING)
+            if replica.trouble and not is_listed:
                 by_problem[replica.trouble, replica.trouble_detail].append(replica)
         for (problem, detail), replicas in by_problem.items():
             ids = tuple(sorted(replica.partition for replica in replicas))
             shown = detail or (_replay_progress(replicas) if problem == ReplicaProblem.REPLAYING else "")
             yield NodeProblem(report.node.name, problem, ids, shown, REMEDIES.get(problem, ""))
+
+
+def _errors(catalog: common_pb2.CatalogUpdate, reports: Iterable[node_pb2.Report]) -> Iterator[NodeProblem]:
+    """Yield each unforeseen error of a replica, with its table and position."""
+    for report in sorted(reports, key=lambda report: report.node.name):
+        for replica in report.replicas:
+            for each in replica.errors:
+                table = _table_of(catalog, replica.partition)
+                state = (ReplicaProblem.HALTED if each.halts else ReplicaProblem.FAILING).value
+                detail = f"{error_detail(each.work, each.position, each.type)} of table {table}"
+                ids = (replica.partition,)
+                yield NodeProblem(
+                    report.node.name, state, ids, detail, REMEDIES[state], table, each.work, each.position
+                )
+
+
+def _table_of(catalog: common_pb2.CatalogUpdate, partition: int) -> str:
+    """Return the name of a partition's table, or an internal table's purpose in brackets."""
+    table = next((record.table for record in catalog.partitions if record.partition == partition), 0)
+    names = {record.table: record.name for record in catalog.tables}
+    for record in catalog.tables:
+        if record.table == table:
+            return _shown_name(record, names) or f"({decode_table(record.definition).internal or 'deleted'})"
+    return "(unknown)"
 
 
 def _replay_progress(replicas: Iterable[node_pb2.ReplicaReport]) -> str:
