@@ -192,3 +192,13 @@ async def a_member_that_is_cut_off_from_the_majority_does_not_take_over(site):
     await asyncio.sleep(5)
     with patch("trizone.autoadmin.recovery.calls.LONG_PATIENCE_S", 5):
         await is_refused(site, "Another leader of auto-admin is still connected to node-a", *LOST)
+
+
+@three_members
+async def the_lost_leader_leaves_its_streams_open(site):
+    leader = site.cluster.auto_admin
+    follower = next(each for each in site.cluster.auto_admins if each is not leader)
+    await asyncio.gather(*(each.crash(power_lost=True) for each in (site.b, site.c, leader, follower)))
+    await recover(site, *LOST)
+    assert await until(lambda: site.cluster.auto_admin.service.routers, 30)
+    await serves(site)

@@ -26,6 +26,8 @@ RESUME_WINDOW_S = 30.0
 """A storage node's session, its stream of reports and catalog updates, needs only the changes if it begins this soon
 after the last update. Leaders send one every 10 s. Both ends use this: `admin_session.py` and `node_sessions.py`.
 """
+SILENT_LEADER_S = 25.0
+"""A stream is closed after this long without an update. A frozen leader on the same machine would keep it for ever."""
 WARN_AFTER_S = 10.0
 """A process that finds no leader for this long logs a warning. An election or a restart takes less."""
 
@@ -110,10 +112,11 @@ class AdminClient:
         Raises TooOldError if the leader refuses this process.
         """
         was_served = False
+        silence: asyncio.TimerHandle | None = None
 
         async def updates(address: str, stream: Stream) -> Updates:
             """Yield the stream's catalog updates, until it ends or the member says that it does not lead."""
-            nonlocal was_served
+            nonlocal was_served, silence
             while (message := await stream.receive()) is not None:
                 try:
                     update = common_pb2.CatalogUpdate.FromString(message)
@@ -126,6 +129,9 @@ class AdminClient:
                     return
                 was_served, self._leader = True, address
                 self.contact.heard(update.leader_run, on_stream=True)
+                if silence is not None:
+                    silence.cancel()
+                silence = asyncio.get_running_loop().call_later(SILENT_LEADER_S, stream.close)
                 yield update
 
         for address in self._members_to_try():
@@ -135,6 +141,8 @@ class AdminClient:
                     await session(stream, updates(address, stream))
                 finally:
                     stream.close()
+                    if silence is not None:
+                        silence.cancel()
                     if was_served:
                         self.contact.lost()
             except TransportError as error:
