@@ -45,8 +45,9 @@ def _will_serve_later(hosted: HostedReplica) -> bool:
     The restart must wait for such keys: while that service is unreachable, the next node may be the last that has
     them in memory.
     """
-    if hosted.is_halted:  # it must not hold up the restart that brings mended code
-        return False
+    if hosted.is_halted:
+        # If all are halted, mended code must reach them. But a rebuild shows that only this node's release is at fault.
+        return not hosted.errors.may_be_rebuilt
     if ReplicaState.RECOVERING in hosted.states:
         return True
     return hosted.locked and hosted.not_serving().reason != Refusal.KEY_REFUSED

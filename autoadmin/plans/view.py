@@ -195,10 +195,10 @@ class View:
         return [seen.replicas[partition.id] for seen in nodes if partition.id in seen.replicas]
 
     def is_halted(self, topology: Topology, table: int) -> bool:
-        """Return whether an unforeseen error has halted all running full replicas of one of the table's partitions."""
+        """Return whether an unforeseen error has halted a partition of the table: most replicas, and all that run."""
         for partition in (*topology.partitions_of(table), *topology.sealed_partitions_of(table)):
-            problems = {report.trouble for report in self.reports(partition) if not report.log_only}
-            if problems == {ReplicaProblem.HALTED}:
+            problems = [report.trouble for report in self.reports(partition) if not report.log_only]
+            if set(problems) == {ReplicaProblem.HALTED} and 2 * len(problems) > len(partition.wanted_voters):
                 return True
         return False
 

@@ -55,8 +55,8 @@ class Remnant:
 
     @property
     def is_sound(self) -> bool:
-        """Whether it is not known to be damaged or halted."""
-        return self.report.trouble not in (ReplicaProblem.STRANDED, ReplicaProblem.REPAIRING, ReplicaProblem.HALTED)
+        """Whether it is not known to be damaged. A halted one has all its entries, for a mended release."""
+        return self.report.trouble not in (ReplicaProblem.STRANDED, ReplicaProblem.REPAIRING)
 
     @property
     def heirs(self) -> tuple[int, ...]:
@@ -212,7 +212,8 @@ class Remnants:
         needs_items = any(map(self.lacks_items, filter(None, map(self.in_use, partition.children))))
 
         def rank(each: Remnant) -> tuple[object, ...]:
-            return each.is_sound, each in forced, needs_items and each.has_items, each.log_end, each.report.applied
+            works = each.report.trouble != ReplicaProblem.HALTED
+            return each.is_sound, each in forced, needs_items and each.has_items, each.log_end, works
 
         return max((each for each in self.of(partition) if each.survives), key=rank, default=None)
 

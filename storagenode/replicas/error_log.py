@@ -35,6 +35,12 @@ def _frames(error: Exception) -> str:
     return " > ".join(f"{each.filename}:{each.lineno} {each.name}" for each in frames)
 
 
+def _is_of_raft(error: Exception) -> bool:
+    """Return whether the error has interrupted a step of Raft, after which the replica must not vote."""
+    modules = (frame.f_globals.get("__name__", "") for frame, _ in traceback.walk_tb(error.__traceback__))
+    return any(module.startswith("trizone.replication.") for module in modules)
+
+
 class NodeErrors:
     """Hears of the errors of all replicas. `observer` gets each one that is logged, and `count` is their number."""
 
@@ -47,7 +53,7 @@ class NodeErrors:
     def stop_node_if_shared(self, work: ReplicaWork, error: Exception) -> None:
         """Stop the node and raise the error, if it concerns what all replicas share."""
         is_of_disk = work in WRITES_FILES and isinstance(error, OSError | StoreError)
-        if is_of_disk or error is self._tasks.error or isinstance(error, LogError | TooOldError):
+        if is_of_disk or error is self._tasks.error or isinstance(error, LogError | TooOldError) or _is_of_raft(error):
             self._tasks.fail(error)
             raise error
 

@@ -22,7 +22,7 @@ from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.incidents import ReplicaWork
 from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.replicas.replacing.causes import Cause
-from trizone.storagenode.replicas.replacing.replacer import Replacement, has_room
+from trizone.storagenode.replicas.replacing.replacer import HalfReplaced, Replacement, has_room
 from trizone.storagenode.replicas.states import StorePurpose
 from trizone.storagenode.snapshots.snapshots import Snapshots
 from trizone.storagenode.splits.live_copy import Destination, LiveCopies, LiveCopy, SourceReplaced
@@ -71,6 +71,8 @@ class Encrypting:
     async def _attempt(self, hosted: HostedReplica) -> None:
         try:
             await self._rewrite(hosted)
+        except HalfReplaced:
+            raise
         except SourceReplaced:
             return
         except SourceDamaged as error:

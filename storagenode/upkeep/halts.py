@@ -58,7 +58,8 @@ class Halts:
                 hopeful_at = now
             wait_s = HAND_OVER_WAIT_S if hosted.replica.role == "leader" else self._election_wait_s
             hosted.errors.note_service(is_unserved=now - hopeful_at > wait_s)
-            if hosted.errors.forget_old():
+            is_postponed = hosted.replica.lacks_state or hosted.partition.observers  # its failing work is not repeated
+            if not is_postponed and hosted.errors.forget_old():
                 hosted.touch()
             await asyncio.sleep(CHECK_INTERVAL_S)
         self._watched.remove(hosted)

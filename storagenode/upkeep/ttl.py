@@ -55,11 +55,7 @@ class TimeToLive:
             for partition in self._spared.keys() - {hosted.partition_id for hosted in replicas}:
                 del self._spared[partition]
             for hosted in replicas:
-                if (
-                    hosted.partition.expiry is not None
-                    and hosted.owns_keys
-                    and not hosted.errors.pause_s(ReplicaWork.EXPIRY)
-                ):
+                if hosted.partition.expiry is not None and hosted.owns_keys and not _pauses_after_error(hosted):
                     with containing(hosted, ReplicaWork.EXPIRY):
                         await self.sweep(hosted)
                     await asyncio.sleep(0)
@@ -133,6 +129,14 @@ class TimeToLive:
         if stored is None:
             return False
         return self._clock.wall() - stamp_milliseconds(header_of(stored).stamp) / 1000 < self._interval
+
+
+def _pauses_after_error(hosted: HostedReplica) -> bool:
+    """Return whether a failing expiry must wait. Another error would restart a copy of the store, as for a split."""
+    errors = hosted.errors
+    return errors.is_failing(ReplicaWork.EXPIRY) and bool(
+        errors.pause_s(ReplicaWork.EXPIRY) or hosted.partition.observers
+    )
 
 
 def _expire(hosted: HostedReplica, keys: list[bytes], wall_ms: int) -> None:

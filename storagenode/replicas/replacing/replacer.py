@@ -19,7 +19,7 @@ from functools import partial
 from typing import Final
 
 from trizone.cluster.runtime.executor import BlockingExecutor
-from trizone.storagenode.core.store_errors import is_out_of_space
+from trizone.storagenode.core.store_errors import StoreError, is_out_of_space
 from trizone.storagenode.replicas.flusher import Flusher
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.replacing.causes import RULES, Cause, Resumption, Room
@@ -98,7 +98,8 @@ class Replacer:
             if is_swapped and replacement.manifest is not None:
                 is_swapped = await self._record_and_swap(hosted, replacement.manifest, staged.restoration)
             elif is_swapped:
-                self._swap(hosted, replacement.cause, staged.restoration)
+                with _without_way_back(hosted, OSError, StoreError):
+                    self._swap(hosted, replacement.cause, staged.restoration)
             if is_swapped:
                 with _without_way_back(hosted):
                     _resume(hosted, replacement, ids)
@@ -133,10 +134,12 @@ class Replacer:
 
 
 @contextmanager
-def _without_way_back(hosted: HostedReplica) -> Iterator[None]:
-    """Turn any error into HalfReplaced, which no caller contains."""
+def _without_way_back(hosted: HostedReplica, *harmless: type[Exception]) -> Iterator[None]:
+    """Turn any error but the `harmless` ones into HalfReplaced, which no caller contains."""
     try:
         yield
+    except harmless:
+        raise
     except Exception as error:
         raise HalfReplaced(f"the store of partition {hosted.partition_id} could not be replaced: {error}") from error
 

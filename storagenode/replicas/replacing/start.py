@@ -18,7 +18,7 @@ from trizone.storagenode.replicas.replacing.start_plan import OnDisk, StartPlan,
 from trizone.storagenode.space.disk_space import DiskSpace
 from trizone.storagenode.storage.snapshot_folder import Snapshot, SnapshotFolder
 from trizone.storagenode.storage.snapshot_recovery import reject_snapshot
-from trizone.storagenode.storage.store import Store, StoreBroken, StoreError, Stores
+from trizone.storagenode.storage.store import Restoration, Store, StoreBroken, StoreError, Stores
 
 _log = logging.getLogger(__name__)
 
@@ -56,8 +56,8 @@ class StoreStarter:
                 store.close()
                 self._stores.discard(*ids)
                 store = self.open(*ids)
-            if plan.restored is not None and plan.cause is Cause.START:
-                self._restore(plan.restored, store)
+            if plan.restored is not None and plan.cause is Cause.START and not self._restore(plan.restored, store):
+                plan = plan._replace(cause=Cause.POSTPONED)
         except BaseException:
             store.close()
             raise
@@ -76,17 +76,32 @@ class StoreStarter:
         _log.error("the store of partition %d is damaged, and is rebuilt: %s", partition, error)
         self._stores.retire(partition, replica)
 
-    def _restore(self, snapshot: Snapshot, store: Store) -> None:
-        """Give `store` the snapshot's contents. A damaged snapshot is deleted instead, and other errors are raised."""
+    def _restore(self, snapshot: Snapshot, store: Store) -> bool:
+        """Give `store` the snapshot's contents, or delete a damaged snapshot. Raises the errors of the disk.
+
+        Return False after an unforeseen error before the swap, which only a running replica can report.
+        """
         self._budget_bytes -= snapshot.manifest.store_bytes
         try:
             restoration = self._stores.restore(snapshot.partition, snapshot.replica)
             try:
-                for chunk in self._folder.chunks(snapshot):
-                    restoration.decode(chunk)()  # `decode` returns the function that writes the chunk
-                restoration.open()
+                if not self._unpack(snapshot, restoration):
+                    return False
                 swap_in(self._space, Cause.START, restoration, store)
             finally:
                 restoration.discard()
         except (StoreError, OSError) as error:
             reject_snapshot(self._folder, snapshot, error)
+        return True
+
+    def _unpack(self, snapshot: Snapshot, restoration: Restoration) -> bool:
+        try:
+            for chunk in self._folder.chunks(snapshot):
+                restoration.decode(chunk)()  # `decode` returns the function that writes the chunk
+            restoration.open()
+        except (StoreError, OSError):
+            raise
+        except Exception:
+            _log.exception("the snapshot of partition %d is restored after the start", snapshot.partition)
+            return False
+        return True

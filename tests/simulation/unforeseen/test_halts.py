@@ -8,17 +8,31 @@ import pytest
 from tests.simulation.faults.splits import order_split
 from tests.simulation.harness.noticed import logged_errors
 from tests.simulation.harness.snapshot_cluster import SMALL, TABLE, contents
-from tests.simulation.unforeseen.planted import BAD, PADDING, POISON, always, has_poison, item, run_planted
+from tests.simulation.unforeseen.planted import (
+    BAD,
+    PADDING,
+    POISON,
+    PlantedError,
+    always,
+    has_poison,
+    item,
+    planted,
+    run_planted,
+)
 from tests.support.waiting import until
+from trizone.replication import transitions
 from trizone.storagenode.catch_up import waiting_for
 from trizone.storagenode.log.node_log import NodeLog
 from trizone.storagenode.replica_metrics import error_positions
+from trizone.storagenode.replicas.containment import containing
 from trizone.storagenode.replicas.context import ReplicaContext
+from trizone.storagenode.replicas.incidents import ReplicaWork
 from trizone.storagenode.state import applying
 from trizone.storagenode.state.applying import WriteBatchBuilder
 from trizone.storagenode.state.partition import PartitionMachine
 from trizone.storagenode.state.writes import pipeline
 from trizone.storagenode.storage.lmdb_store import LmdbStore
+from trizone.storagenode.storage.snapshot_folder import SnapshotFolder
 
 pytestmark = pytest.mark.extended
 
@@ -95,6 +109,7 @@ def test_an_error_on_one_replica_gets_one_rebuild(role, bug):
         await bed.put(f"{POISON} again", "later")
         await bed.others_work(5)
         assert (hosted.is_halted, bed.rebuilds(), len(await bed.ids())) == (True, 1, 4)
+        assert waiting_for(member.node), "a faulty release would roll on to the other nodes"
 
     run_planted(story, in_memory=False)
 
@@ -263,5 +278,36 @@ def test_an_error_of_the_shared_log_still_stops_the_node():
         bed.plant(NodeLog, "append_entries", nodes=[member.name])
         await bed.world.client.call_once("PutItem", {"TableName": BAD, "Item": item(POISON)})
         assert node.tasks.error is not None
+
+    run_planted(story)
+
+
+def test_an_error_of_raft_stops_the_node_whatever_work_has_met_it():
+    async def story(bed):
+        member = bed.node_of("leader")
+        node, (hosted,) = member.node, member.hosted_of(BAD)
+        with (
+            planted(transitions, "finish", always),
+            pytest.raises(PlantedError),
+            containing(hosted, ReplicaWork.EXPIRY),
+        ):
+            hosted.replica.applied_to(0)
+        assert isinstance(node.tasks.error, PlantedError)
+        assert await until(lambda: bed.cluster.failures)
+
+    run_planted(story)
+
+
+def test_a_node_starts_although_a_snapshot_cannot_be_unpacked():
+    async def story(bed):
+        await bed.fill_log_twice()
+        member = bed.cluster.nodes[0]  # it restores snapshots before it serves
+        (hosted,) = member.hosted_of(BAD)
+        await member.crash()
+        member._forget_stores()
+        bed.plant(SnapshotFolder, "read", lambda _, snapshot: snapshot.partition == hosted.partition_id, [member.name])
+        member.start()
+        await bed.shows("rebuild")
+        await bed.others_work()
 
     run_planted(story)
