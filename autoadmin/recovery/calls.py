@@ -121,10 +121,7 @@ class RecoveryCalls:
     def _progress(self) -> RecoveryReport:
         if not self._control.newest:
             raise NotLeader
-        report = reports.recorded(self._control.topology)
-        if report.state == "running" and not self._control.live():  # no step is taken then
-            return msgspec.structs.replace(report, waiting=("No storage node reports to auto-admin yet.",))
-        return report
+        return reports.recorded(self._control.topology)
 
     async def _assess(self, request: admin_pb2.RecoveryRequest) -> _Assessment:
         """Ask the members and the nodes, choose the catalog, and find the named nodes in it."""

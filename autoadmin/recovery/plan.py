@@ -57,5 +57,13 @@ def _loss(remnants: Remnants, partition: Partition, fate: Fate, source: Remnant 
         return PartitionLoss(partition.id, partition.table, name, fate)
     node, report = topology.nodes[source.node].name, source.report
     return PartitionLoss(
-        partition.id, partition.table, name, fate, node, report.position, report.items, report.prepared
+        partition.id,
+        partition.table,
+        name,
+        fate,
+        node,
+        report.position,
+        report.items,
+        report.prepared,
+        report.position - report.applied,
     )

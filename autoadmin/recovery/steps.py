@@ -42,6 +42,7 @@ from trizone.dynamo.table import Table, TableKeys
 CHANGED_MAX: Final = 250
 """A step ends with the table that brings it to this many partitions, since every process applies it without a pause."""
 WAITING_MAX: Final = 10
+NO_NODE: Final = "No storage node reports to auto-admin yet."
 NOT_UPGRADED: Final = "All remaining processes must run a version of Trizone that has `trizone cluster recover`."
 
 
@@ -64,8 +65,8 @@ def with_recovery_step(catalog: Catalog, situation: Situation, now: float) -> Ca
         return with_records(catalog, RECOVERIES, {LAST: replace(recovery, waiting=(NOT_UPGRADED,))})
     reports = {node: situation.seen.nodes[node].replicas.values() for node in health.live}
     known = Remnants(topology, reports, topology.former_nodes.keys())
-    if not known.nodes:
-        return None
+    if not known.nodes and running_recovery(topology):
+        return with_records(catalog, RECOVERIES, {LAST: replace(recovery, waiting=(NO_NODE,))})
     if running_recovery(topology) is None:
         is_forced = any(map(known.forced_offline, known.partitions_of(*topology.tables)))
         return with_records(catalog, RECOVERIES, {LAST: recovery}) if is_forced else None
@@ -123,6 +124,9 @@ class _Step:
         """Advance a table and its indexes."""
         for partition in remnants.partitions_of(table.id):
             self._orders.advance(remnants, partition)
+            loss = self._losses.get(partition.id)
+            if loss and loss.unapplied and (survivor := remnants.survivor(partition)) and survivor.report.serving:
+                self._losses[partition.id] = replace(loss, items=survivor.report.items, unapplied=0)
         lost_indexes = {
             each.table
             for each in filter(remnants.needs_force, remnants.index_partitions(table))
@@ -155,6 +159,8 @@ class _Step:
         if ordered and orders.set_back:
             ordered = with_followers(self._catalog, sorted(orders.set_back), ordered, self._now)
         waiting = list(dict.fromkeys((*orders.waiting, *self._backfills())))
+        if self.size >= CHANGED_MAX:
+            waiting.insert(0, f"{len(self._losses):,} partitions have begun, and more follow.")
         if len(waiting) > WAITING_MAX:
             waiting[WAITING_MAX:] = [f"{len(waiting) - WAITING_MAX:,} more are waiting."]
         is_done = may_end and not (ordered or waiting or self._lost_indexes)

@@ -29,8 +29,8 @@ def step(heading, *options):
 
 
 def wording(text):
-    """Return the text without its numbers and spacing, which differ from run to run."""
-    return " ".join(re.sub(r"\d+(, \d+)*", "0", text).split())
+    """Return the text without its counts and spacing, which differ from run to run."""
+    return " ".join(re.sub(r"\d+(, \d+)*( \+ its log)?", "0", text).split())
 
 
 async def follow(heading, config):

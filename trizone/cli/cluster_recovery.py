@@ -35,6 +35,9 @@ _RISKS: Final = {
     Fate.REBUILT: "what its table lacks",
 }
 """What each fate may lose, the worst first."""
+_AFTER_TAKEOVER: Final = (
+    "Check for missing tables, users and revoked keys. `trizone cluster backup --list` shows what the archive has."
+)
 _SOURCES: Final = {Fate.EMPTY: "nothing", Fate.DROPPED: "nothing", Fate.REBUILT: "a rebuild"}
 
 
@@ -45,6 +48,10 @@ def recover(arguments: argparse.Namespace) -> None:
         report = asyncio.run(_run(client_for(arguments), arguments, printer))
     except ApiError as error:
         raise client_error(error) from None
+    except KeyboardInterrupt:
+        if arguments.unsafe:
+            print("A recovery that has begun goes on. Repeat the command to follow it.", file=sys.stderr)
+        raise
     if arguments.json:
         print_json(report)
     elif report.state == "planned":
@@ -106,6 +113,8 @@ class RecoveryPrinter:
         print(f"Recovery {report.number} ended at {exact_time(round(report.ended * 1000))}{without}.")
         self._losses(report.losses)
         self._lines(report.advice)
+        if report.takeover:
+            self._lines([_AFTER_TAKEOVER])
         print("Each lost process needs an empty replacement. `trizone status` shows when all tables are ok again.")
 
     def _losses(self, losses: Sequence[PartitionLoss]) -> None:
@@ -133,7 +142,8 @@ class RecoveryPrinter:
             items = sum(count for _, _, count in {(each.node, each.position, each.items) for each in group})
         elif first.node:
             items = sum(each.items for each in group)
-        return first.name, self._listed([str(each.partition) for each in group]), source, items, _RISKS[first.fate]
+        shown = f"{items:,} + its log" if any(each.unapplied for each in group) else items
+        return first.name, self._listed([str(each.partition) for each in group]), source, shown, _RISKS[first.fate]
 
     def _lost_nodes(self, report: RecoveryReport) -> str:
         return self._listed([node.name for node in report.lost_nodes])
@@ -171,4 +181,4 @@ def _about_archive(states: Sequence[ArchivedState]) -> Iterator[str]:
         if each.problem:
             yield f"The archive's state of {each.table} is unknown: {each.problem.rstrip('.')}."
     if not any(each.is_later or each.problem for each in states):
-        yield "No recovery window in the archive has a later state."
+        yield "The archive has no later state of these tables."

@@ -48,8 +48,9 @@ async def misses_two_splits(site):
 async def misses_a_table(site):
     await site.create("new")
     await site.put(range(20), "new")
-    await site.split(site.partitions("new")[0])
-    return {("new", Fate.EMPTY), ("new", Fate.DROPPED)}
+    await site.create("split")
+    await site.split(site.partitions("split")[0])
+    return {("new", Fate.EMPTY), ("split", Fate.EMPTY), ("split", Fate.DROPPED)}
 
 
 async def lag(site, *names):
@@ -70,6 +71,8 @@ async def a_survivor_lags(misses, offline, site):
     await site.recover(offline=offline)
     assert await site.scan() == old
     assert fates <= site.fates()
+    for consumer in site.consumers.values() if offline else ():
+        consumer._iterators.clear()  # it resumes from its checkpoints
     await site.check()
     await site.return_lost()
     await site.becomes_whole()

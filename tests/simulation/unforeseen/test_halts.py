@@ -308,6 +308,7 @@ def test_a_node_starts_although_a_snapshot_cannot_be_unpacked():
         bed.plant(SnapshotFolder, "read", lambda _, snapshot: snapshot.partition == hosted.partition_id, [member.name])
         member.start()
         await bed.shows("rebuild")
+        await bed.call("PutItem", TABLE, Item=item("fine"))  # the killed node had led
         await bed.others_work()
 
     run_planted(story)

@@ -56,6 +56,8 @@ class PartitionLoss(msgspec.Struct, frozen=True, omit_defaults=True):
     position: int = 0
     items: int = 0
     prepared: int = 0
+    unapplied: int = 0
+    """The entries of its log that the counts do not include yet, as after a restart. They are kept too."""
 
 
 class ClusterRecovery(msgspec.Struct, frozen=True, omit_defaults=True):

@@ -28,9 +28,11 @@ def recovery_status(records: Records, node_names: Mapping[int, str]) -> Recovery
     return RecoveryStatus(last.number, last.started, lost, last.waiting)
 
 
-def describe_recovery(recovery: RecoveryStatus | None, *, lacks_majority: bool) -> Iterator[str]:
-    """Yield the progress of the recovery or, without one, the remedy for partitions that lack a majority."""
+def describe_recovery(recovery: RecoveryStatus | None, *, lacks_majority: bool, single_copies: int) -> Iterator[str]:
+    """Yield the progress of the recovery or, without one, the remedy for partitions that lack replicas."""
     if recovery is not None:
         yield " ".join((f"Recovery {recovery.number} is running.", *recovery.waiting))
     elif lacks_majority:
         yield "Start the missing nodes. If they are lost for good, `trizone cluster recover NODE ...` shows a plan."
+    elif single_copies:
+        yield f"Recovered partitions with only one copy: {single_copies:,}. Start empty nodes in the lost zones."

@@ -16,6 +16,7 @@ from trizone.cluster.catalog.convert import partition_from_wire, record_from_wir
 from trizone.cluster.catalog.history import HISTORIES, OWN_HISTORY, CatalogHistory
 from trizone.cluster.catalog.jobs import JOBS, Job
 from trizone.cluster.catalog.records import merge_records
+from trizone.cluster.catalog.recoveries import AHEAD
 from trizone.cluster.catalog.splits import DELETED_MARK, INTERNAL_NAME
 from trizone.cluster.clients.survey import Survey
 from trizone.cluster.encryption.key_states import INACCESSIBLE
@@ -315,7 +316,8 @@ def _replay_progress(replicas: Iterable[node_pb2.ReplicaReport]) -> str:
 
 def status_findings(status: Status) -> Iterator[str]:
     """Yield what recovery and adoption wait for, and the first refusals, warnings about nodes and links in trouble."""
-    yield from describe_recovery(status.recovery, lacks_majority=bool(status.survivors))
+    single_copies = sum(len(each.replicas) == 1 and each.epoch >= AHEAD for each in status.partitions)
+    yield from describe_recovery(status.recovery, lacks_majority=bool(status.survivors), single_copies=single_copies)
     yield from status.catalog_problems
     for texts in (status.refusals, status.node_warnings, [link.explanation for link in status.region_links]):
         yield from texts[:FINDINGS_NAMED]
