@@ -17,11 +17,13 @@ from contextlib import nullcontext
 from pathlib import Path
 
 from bench.gigabytes.usage import Meter
+from bench.harness.devices import read_device
 from bench.harness.server import cpu_seconds, exiting_on_sigterm, settle, started_cluster
 from bench.latency import inputs, report
 from bench.latency.activities import ACTIVITIES, Stage
 from bench.latency.clients import KINDS, Sample, arriving
 from bench.latency.report import ROLES, Round
+from bench.latency.stalls import watching_disk
 from bench.latency.turns import install_probe, long_turns
 from bench.pairs import ROOT, build, checked_out
 
@@ -54,16 +56,18 @@ class _Run:
     def _measure(self, name: str, stage: Stage, endpoint: str, pids: list[int], meter: Meter, seed: int) -> Round:
         rate = self._options.rate
         clients = arriving(endpoint, rate, seed) if rate else nullcontext(list[Sample]())
-        with clients as samples, meter.sampling():
+        with watching_disk(self._folder) as stalls, clients as samples, meter.sampling():
             began, cpu_before = time.monotonic(), cpu_seconds(pids)
             moved_bytes = ACTIVITIES[name].run(stage)
             ended, cpu_s = time.monotonic(), cpu_seconds(pids) - cpu_before
         peaks = meter.take_peaks()
-        found = Round(
-            ended - began, moved_bytes, cpu_s, {role: peaks.get((role, "heap"), 0) for role in ROLES}, samples
-        )
+        heap_bytes = {role: peaks.get((role, "heap"), 0) for role in ROLES}
+        stalls = [each for each in stalls if each.ended > began and each.began < ended]
+        found = Round(ended - began, moved_bytes, cpu_s, heap_bytes, samples, stalls)
         p99s = [f", {kind} p99 {report.percentile_ms([found], kind, 0.99):.1f} ms" for kind in KINDS if samples]
         print(f"{name}: {found.seconds:.1f} s{''.join(p99s)}", flush=True)
+        for stall in stalls if rate else ():
+            print(f"  at {stall.began - began:.1f} s, {stall}", flush=True)
         for line in long_turns(self._folder, began, ended):
             print(line, flush=True)
         return found
@@ -110,9 +114,12 @@ def main() -> None:
         if options.turns:
             install_probe(folder)
         found = _measure_versions(sources, options, folder)
+        has_counters = read_device(folder) is not None
     for version, rounds in found.items():
         if options.rate:
             print(f"\n{report.latency_table(version, rounds)}", end="")
+            stalls = report.stall_table(version, rounds) if has_counters else "The disk has no counters of stalls.\n"
+            print(f"\n{stalls}", end="")
         print(f"\n{report.speed_table(version, rounds)}", end="")
     if options.against:
         print(f"\n{report.comparison_table(f'this / {options.against}', found[OURS], found[options.against])}", end="")

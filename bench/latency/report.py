@@ -4,12 +4,13 @@ from __future__ import annotations
 
 import statistics
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import TypeAlias
 
 from bench.harness.load import Measured
 from bench.harness.results import markdown_table
 from bench.latency.clients import KINDS, Sample
+from bench.latency.stalls import DiskStall
 
 ROLES = ("router", "storagenode", "autoadmin")
 
@@ -23,6 +24,17 @@ class Round:
     cpu_s: float
     heap_bytes: Mapping[str, float]
     samples: Sequence[Sample]
+    stalls: Sequence[DiskStall] = ()
+
+    def without_disks_own_stalls(self) -> Round:
+        """Return the round without the requests that were under way during one of the disk's own stalls."""
+        own = [stall for stall in self.stalls if stall.is_disks_own]
+        spared = [
+            sample
+            for sample in self.samples
+            if not any(sample.due_at < stall.ended and stall.began < sample.due_at + sample.seconds for stall in own)
+        ]
+        return replace(self, samples=spared)
 
 
 Rounds: TypeAlias = Mapping[str, Sequence[Round]]
@@ -50,6 +62,26 @@ def _latency_cells(rounds: Sequence[Round], calm: Sequence[Round], kind: str) ->
     p50, p99 = percentile_ms(rounds, kind, 0.5), percentile_ms(rounds, kind, 0.99)
     worst = max(percentile_ms([each], kind, 0.99) for each in rounds)
     return [f"{p50:.1f}", f"{p99:.1f}", _ratio(p99, percentile_ms(calm, kind, 0.99)), f"{worst:.1f}"]
+
+
+def stall_table(version: str, found: Rounds) -> str:
+    """Return both kinds of stalls, and the median of the rounds' p99 of puts, with and without the disk's own."""
+    spared = {name: [each.without_disks_own_stalls() for each in rounds] for name, rounds in found.items()}
+    calm_p99 = _median_put_p99(spared["calm"]) if "calm" in spared else 0
+    rows = {}
+    for name, rounds in found.items():
+        cells = []
+        for is_own in (False, True):
+            lengths = [stall.milliseconds for each in rounds for stall in each.stalls if stall.is_disks_own == is_own]
+            cells += [str(len(lengths)), f"{max(lengths, default=0):.0f}"]
+        p99 = _median_put_p99(spared[name])
+        rows[name] = [*cells, f"{_median_put_p99(rounds):.1f}", f"{p99:.1f}", _ratio(p99, calm_p99)]
+    columns = ["our stalls", "longest", "the disk's own", "longest", "median put p99", "without its own", "x calm"]
+    return markdown_table(f"{version}, ms", columns, rows)
+
+
+def _median_put_p99(rounds: Sequence[Round]) -> float:
+    return statistics.median(percentile_ms([each], "put", 0.99) for each in rounds)
 
 
 def speed_table(version: str, found: Rounds) -> str:

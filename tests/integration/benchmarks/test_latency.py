@@ -5,12 +5,16 @@ from __future__ import annotations
 import asyncio
 import subprocess
 import sys
+import tempfile
+from pathlib import Path
 
 import pytest
 
+from bench.harness.devices import DeviceReading, read_device
 from bench.latency.activities import ACTIVITIES
 from bench.latency.clients import Sample, arriving
-from bench.latency.report import Round, comparison_table, latency_table, speed_table
+from bench.latency.report import Round, comparison_table, latency_table, speed_table, stall_table
+from bench.latency.stalls import find_stalls
 from bench.pairs import ROOT
 
 
@@ -25,6 +29,17 @@ def test_the_tables_relate_latency_to_calm_and_to_the_other_version() -> None:
     assert "| split | 1.0 | 8.0 | 4.00 | 8.0 | 4.0 | 4.0 | 1.00 | 4.0 | 202 | 2 |" in latency_table("new", new)
     assert "| split | 3.0 | 7.5 | 5.0 | 10.0 | 1.5 | 50 | 0 | 0 |" in speed_table("new", new)
     assert "| split | 0.10 | 1.00 | 0.50 | 2.25 |" in comparison_table("new / old", new, old)
+
+
+def test_the_disks_own_stalls_are_told_from_ours_and_from_an_idle_or_busy_disk() -> None:
+    idle = [(0.0, 0, 1, 0), (1.0, 0, 1, 0)]
+    busy = [(2.0, 5, 2, 0), (2.2, 5, 3, 0)]
+    hanging = [(3.0, 1, 4, 0), (3.3, 1, 4, 0), (3.32, 0, 5, 4096)]
+    flooded = [(4.0, 9, 5, 4096), (4.2, 9, 5, 4096), (4.22, 0, 6, 100_000_000)]
+    stalls = list(find_stalls([DeviceReading(*each) for each in idle + busy + hanging + flooded]))
+    puts = [Sample("put", 2.99, 0.33, has_failed=False), Sample("put", 4.0, 0.22, has_failed=False)]
+    found = {"calm": [_round(2)], "import": [Round(5, 0, 0, {}, puts, stalls)]}
+    assert "| import | 1 | 200 | 1 | 300 | 330.0 | 220.0 | 55.00 |" in stall_table("new", found)
 
 
 @pytest.mark.extended
@@ -62,4 +77,5 @@ def test_every_activity_is_measured() -> None:
     command = [sys.executable, "-m", "bench.latency", "--megabytes", "1", "--seconds", "0.2", "--turns"]
     lines = subprocess.run(command, cwd=ROOT, stdout=subprocess.PIPE, text=True, check=True).stdout.splitlines()
     rows = [line.split()[1] for line in lines if line.startswith("| ")]
-    assert [name for name in rows if name in ACTIVITIES] == 2 * list(ACTIVITIES)
+    tables = 3 if read_device(Path(tempfile.gettempdir())) else 2
+    assert [name for name in rows if name in ACTIVITIES] == tables * list(ACTIVITIES)
