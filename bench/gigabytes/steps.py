@@ -198,6 +198,9 @@ class Steps:
         written = by_role(lambda role: f"{used[role, 'passed'] / 1e6:,.0f}")
         heap = by_role(lambda role: f"{peaks.get((role, 'heap'), 0) / 1e6:.0f}")
         _say(name, f"{self.figures[name]:.1f} s; CPU {cpu} s; wrote {written} MB; peak heap {heap} MB")
+        read = by_role(lambda role: f"{used[role, 'read'] / 1e6:,.0f}")
+        faults = by_role(lambda role: f"{used[role, 'faults']:,}")
+        _say("", f"read {read} MB; major page faults {faults}, with {used[NODE, 'loop faults']:,} on the nodes' loops")
 
     def _start(self) -> None:
         self._cluster.start()

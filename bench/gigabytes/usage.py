@@ -1,4 +1,4 @@
-"""What a cluster's processes use: CPU, writes and memory from /proc (proc(5)), and disk space."""
+"""What a cluster's processes use: CPU, reads, writes and memory from /proc (proc(5)), and disk space."""
 
 from __future__ import annotations
 
@@ -11,7 +11,8 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Any
 
-from bench.harness.server import cpu_seconds
+from bench.harness.devices import read_device
+from bench.harness.server import cpu_seconds, major_faults
 
 SAMPLE_INTERVAL_S = 0.25
 
@@ -44,11 +45,8 @@ def disk_bytes(node: Path) -> Counter[str]:
 def device_bytes(folder: Path) -> int:
     """Sync, and return the bytes that all programs have written to the folder's device; 0 if it does not say."""
     os.sync()
-    device = folder.stat().st_dev
-    try:
-        return 512 * int(Path(f"/sys/dev/block/{os.major(device)}:{os.minor(device)}/stat").read_text().split()[6])
-    except OSError:
-        return 0
+    reading = read_device(folder)
+    return reading.written_bytes if reading else 0
 
 
 class Meter:
@@ -81,7 +79,8 @@ class Meter:
         """Return the sums so far by (role, counter).
 
         The counters are `cpu` in seconds, and the bytes `passed` to system calls and `written` in the page cache.
-        The kernel counts a whole folio, of up to 2 MiB, for each that a write makes dirty.
+        The kernel counts a whole folio, of up to 2 MiB, for each that a write makes dirty. `read` has the bytes
+        from the device, `faults` the major page faults, and `loop faults` those of the event loop's thread.
         """
         self._sample()
         totals: Any = Counter()
@@ -104,7 +103,14 @@ class Meter:
                     role, pid = process["role"], process["pid"]
                     io, status = _numbers(pid, "io"), _numbers(pid, "status")
                     written = io["write_bytes"] - io["cancelled_write_bytes"]
-                    self._counters[role, pid] = {"cpu": cpu_seconds([pid]), "written": written, "passed": io["wchar"]}
+                    self._counters[role, pid] = {
+                        "cpu": cpu_seconds([pid]),
+                        "written": written,
+                        "passed": io["wchar"],
+                        "read": io["read_bytes"],
+                        "faults": major_faults(pid),
+                        "loop faults": major_faults(pid, thread=pid),
+                    }
                     for name, field in (("heap", "RssAnon"), ("mapped", "RssFile")):
                         self._peaks[role, name] = max(self._peaks.get((role, name), 0), 1024 * status[field])
 

@@ -96,6 +96,12 @@ def cpu_by_process(pids: Iterable[int]) -> list[float]:
     return [(int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK") for fields in stats]  # utime, stime: proc(5)
 
 
+def major_faults(pid: int, thread: int | None = None) -> int:
+    """Return how often a process, or one thread, has waited for a page. An event loop's thread has the process's id."""
+    path = Path(f"/proc/{pid}/task/{thread}/stat" if thread else f"/proc/{pid}/stat")
+    return int(path.read_text().rpartition(")")[2].split()[9])  # majflt: proc(5)
+
+
 def megabytes(pids: Iterable[int]) -> float:
     """Memory of these processes: proportional set sizes, so that what they share counts once."""
     return sum(_proportional_kilobytes(pid) for pid in pids) / 1024

@@ -44,6 +44,7 @@ def test_every_step_prints_a_figure(tmp_path):
         output = process.communicate()[0]
     assert {"load", *STEPS} <= {line.partition(" ")[0] for line in output.splitlines()}
     assert output.count("all 2,000 items are there") == 4
+    assert output.count("major page faults") == output.count("; CPU ") > 0
     assert "idle rebuild / synced copy, at 0.002 GB" in output
     assert process.returncode == ("MISSED" in output)
 
