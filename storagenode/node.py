@@ -52,6 +52,7 @@ from trizone.storagenode.control.catalog_writer import CatalogWriter
 from trizone.storagenode.control.identity_guard import IdentityGuard
 from trizone.storagenode.control.reports import Reports, ordered_drops
 from trizone.storagenode.core.identity import DowngradeGuard, GivenUpError, IdentityError, give_up, start_identity
+from trizone.storagenode.core.load_level import NodeJob
 from trizone.storagenode.core.local_catalog import LocalCatalog
 from trizone.storagenode.core.log_errors import LogContradicted, LogError
 from trizone.storagenode.core.store_errors import is_out_of_space
@@ -342,7 +343,8 @@ class StorageNode:
             lambda: topology().enabled(Feature.CONTROL_LANE),
             self.attester,
         )
-        self.load.peers_have_clients = self.peers.vitals.peers_have_clients
+        self.load.level.flushes = lambda: self.flusher.flushes
+        self.load.level.peers_have_clients = self.peers.vitals.peers_have_clients
         self.hand_overs = HandOvers(clock, self.peers, topology, self.timing)
         self.elections = ElectionTimers(clock, replicas, self.flusher, self.hand_overs, self.peers, self.timing)
         self.applier = Applier(self.space.is_ample)
@@ -354,6 +356,7 @@ class StorageNode:
             tasks=self.tasks,
             transport=self.transport,
             executor=self._seams.executor,
+            level=self.load.level,
             space=self.space,
             stores=self._seams.stores,
             folder=folder,
@@ -376,18 +379,17 @@ class StorageNode:
         return parts
 
     def _build_background(self, parts: NodeParts) -> None:
-        settings, clock, topology, is_busy = self.settings, self.clock, parts.topology, self.load.is_busy
+        settings, clock, topology = self.settings, self.clock, parts.topology
         self.calls = RequestExecutor(
             self.transport, PushedCatalog(topology), clock, settings.cluster_id, name=settings.name
         )
-        self.snapshots = Snapshots(parts, is_busy, lambda: self.requests)
-        self.upkeep = NodeUpkeep(parts, self.snapshots, self.calls, lambda: self.requests, self._seams.checkpoints)
-        self.load_checks = LoadChecks(parts, self.load.own_jobs)
+        self.snapshots = Snapshots(parts)
+        self.upkeep = NodeUpkeep(parts, self.snapshots, self.calls, self._seams.checkpoints)
+        self.load_checks = LoadChecks(parts)
         seams = self._seams
         scratch = Scratch(seams.disk, settings.data, parts.executor, seams.random, settings.disk_reserve_bytes)
-        self.feeds = Feeds(parts, self.calls, self.report_soon, self.load.own_jobs, scratch, self._lacks_space)
-        has_clients = self.load.cluster_has_clients
-        self.splits = Splits(parts, self.snapshots.copier, lambda: self.registry, self.elections.beat_soon, has_clients)
+        self.feeds = Feeds(parts, self.calls, self.report_soon, scratch, self._lacks_space)
+        self.splits = Splits(parts, self.snapshots.copier, lambda: self.registry, self.elections.beat_soon)
         self.encrypting = Encrypting(parts, self.snapshots, self.splits.copies)
         self._loops += [
             self.encrypting.run,
@@ -470,14 +472,12 @@ class StorageNode:
     def _build_serving(self, parts: NodeParts) -> None:
         settings, clock, tasks, space, replicas = self.settings, self.clock, self.tasks, self.space, self.replicas
         pressure = Pressure(parts)
-        self.monitor = ImpairmentMonitor(
-            parts, pressure, self._seams.cpu_seconds, self.report_soon, self.load.has_clients
-        )
-        archive = ArchiveFeeds(parts, self.feeds.loop, self.load.background, self.load.has_many_requests)
+        self.monitor = ImpairmentMonitor(parts, pressure, self._seams.cpu_seconds, self.report_soon)
+        archive = ArchiveFeeds(parts, self.feeds.loop)
         executor = self._seams.search_executor or parts.executor
 
         def threads() -> int:
-            return 1 if self.load.is_busy() else self._seams.search_threads
+            return 1 if parts.level.slows(NodeJob.SEARCHES) else self._seams.search_threads
 
         self.searches = VectorSearches(clock, tasks, executor, threads, settings.vector_cache_bytes)
         reads = ReadHandler(
@@ -526,7 +526,7 @@ class StorageNode:
     @property
     def requests(self) -> int:
         """How many requests the node has received."""
-        return self.load.requests
+        return self.load.level.requests
 
     @property
     def elections_won(self) -> int:

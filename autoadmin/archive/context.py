@@ -128,7 +128,7 @@ class ArchiverContext:
         self.is_short_of_space = False
         self._yields = False  # whether the bytes being paced came from a busy node
         self._upload_at = float("-inf")  # the boot time of the last booked upload
-        self._pace = Pace(settings.archive_bytes_per_second, clock, asyncio.sleep, lambda: False, lambda: self._yields)
+        self._pace = Pace(settings.archive_bytes_per_second, clock, lambda: self._yields)
         self.share = TimeShare(clock, calls.nodes_have_clients, JOBS_SHARE)
 
     async def pace(self, size: int, *, busy: bool = False) -> None:

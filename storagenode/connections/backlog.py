@@ -24,6 +24,7 @@ from trizone.cluster.runtime.tasks import Tasks
 from trizone.dynamo.backoff import Backoff
 from trizone.storagenode.connections.load import ServingLoad
 from trizone.storagenode.connections.read_pacing import ReadPace
+from trizone.storagenode.core.load_level import NodeJob
 
 STREAM_ALLOWANCE_BYTES: Final = 1 << 20
 """Even when the node's backlogs are full, it keeps reading a stream that has less than this queued."""
@@ -209,7 +210,7 @@ class Backlog:
             and key not in list(self._long_read_queues)[:LONG_READS_AT_ONCE]
         ):
             return False
-        return self._pace.allows(now, self._long_reads, is_busy=self._load.has_many_requests())
+        return self._pace.allows(now, self._long_reads, is_busy=self._load.level.slows(NodeJob.LONG_READS))
 
     def _remove_first(self, key: Hashable) -> None:
         queue = self.queues[key]

@@ -25,7 +25,7 @@ class ReadPace:
         """Return whether a slice may be read now, and if so count it.
 
         `reads` is the number of the stream's queued long reads, at least 1. Each gets the same rate, so more of them
-        shorten the interval. `is_busy` says that the node receives many requests (`ServingLoad.has_many_requests`).
+        shorten the interval. `is_busy` says that the node receives many requests (`LoadLevel.BUSY`).
         """
         if not is_busy:
             self._next_slice_at = now

@@ -22,6 +22,7 @@ from trizone.cluster.runtime.tasks import Tasks
 from trizone.cluster.wire import common_pb2, storage_pb2
 from trizone.storagenode.connections.backlog import Backlog
 from trizone.storagenode.connections.load import ServingLoad
+from trizone.storagenode.core.load_level import NodeJob
 from trizone.storagenode.state.writes.decisions import Result
 
 BATCH_BYTES = 1 << 20
@@ -64,6 +65,7 @@ class RouterConnection:
         self._slow_seconds = slow_seconds
         self._slow_log = SlowLog(_log)
         self._load = load
+        self._level = load.level
         self._is_stuck = is_stuck
         self.received_at = clock.boottime()  # when the newest batch came
         self.unanswered_calls = 0
@@ -103,7 +105,7 @@ class RouterConnection:
 
     def tell_of_clients(self) -> None:
         """Have the next message say so if the cluster has clients, so that the caller's jobs yield too."""
-        if not self.is_closed and self._load.cluster_has_clients():
+        if not self.is_closed and self._level.slows(NodeJob.BACKGROUND_REQUESTS):
             self._parts.append(_HAS_CLIENTS)
             self._sender.wake()
 
@@ -119,7 +121,7 @@ class RouterConnection:
                     self._timer = asyncio.get_running_loop().call_later(KEEP_ALIVE_INTERVAL_S, self._send_keep_alive)
                 seconds = self._clock.boottime() - began
                 if batch.requests and batch.requests[0].request_id:  # only clients' requests have one
-                    self._load.client_seconds += seconds
+                    self._level.client_seconds += seconds
                 busy_s += seconds
                 if busy_s >= self._load.turn_seconds:
                     busy_s = 0.0

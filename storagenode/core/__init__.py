@@ -1,4 +1,4 @@
-"""Defines the types that all parts of a storage node share: its identity, its view of the catalog, and its errors.
+"""Defines the types that all parts of a storage node share: its identity, catalog, load level and errors.
 
 This is the node's lowest layer, and imports none of its other folders.
 """

@@ -12,15 +12,14 @@ from __future__ import annotations
 
 import logging
 from collections import deque
-from collections.abc import Callable
 from contextlib import closing
 from typing import Final
 
 from trizone.cluster.archive.periods import FOREVER
 from trizone.cluster.catalog.recoveries import AHEAD
-from trizone.cluster.runtime.pace import TimeShare
 from trizone.cluster.wire import storage_pb2
 from trizone.storagenode.connections.router_connection import Responder
+from trizone.storagenode.core.load_level import NodeJob
 from trizone.storagenode.feeds.feed import Consumer, Feed
 from trizone.storagenode.feeds.reader_loop import ReaderLoop
 from trizone.storagenode.replicas.hosted import HostedReplica
@@ -42,17 +41,17 @@ _log = logging.getLogger(__name__)
 
 
 class ArchiveFeeds:
-    """Serves the archiver on one node. Its rate limit is lower while the node `is_busy`."""
+    """Serves the archiver on one node. Its rate limit is lower while the node is busy."""
 
-    def __init__(self, parts: NodeParts, loop: ReaderLoop, share: TimeShare, is_busy: Callable[[], bool]) -> None:
+    def __init__(self, parts: NodeParts, loop: ReaderLoop) -> None:
         self.loop = loop
         self.clock = parts.clock
         self.backlogs: dict[Feed, int] = {}  # the bytes of each stalled feed
         self._settings = parts.settings
         self._space = parts.space
         self._short_nodes = parts.peers.short_nodes
-        self._share = share
-        self._is_busy = is_busy
+        self._share = parts.level.shares[NodeJob.BACKGROUND_REQUESTS]
+        self._level = parts.level
         loop.register(ARCHIVE, Consumer(lambda hosted, reader: ArchiveFeed(self, hosted, reader), CHECKPOINT_S))
 
     def handle(self, hosted: HostedReplica, request: storage_pb2.ArchiveRead, responder: Responder) -> None:
@@ -69,12 +68,12 @@ class ArchiveFeeds:
         applied = hosted.partition.applied
         if request.items_from:
             rows = item_slice(hosted.store, request.items_from, self._share.step_size(SLICE_BYTES))
-            rows.busy, feed.verification = self._is_busy(), None
+            rows.busy, feed.verification = self._level.slows(NodeJob.BACKUPS), None
             hosted.unverified_copies.add(feed)
         elif request.verify:
             feed.verification = feed.verification or Verification(hosted.store)
             has_passed = feed.verification.step(self._share.step_size(STEP_ROWS))
-            rows = storage_pb2.ArchiveRows(verifying=not has_passed, busy=self._is_busy())
+            rows = storage_pb2.ArchiveRows(verifying=not has_passed, busy=self._level.slows(NodeJob.BACKUPS))
             if not rows.verifying:
                 feed.verification = None
                 hosted.unverified_copies.discard(feed)

@@ -13,7 +13,7 @@ from functools import partial
 
 from trizone.cluster.blocks.scratch import Scratch
 from trizone.cluster.requests.executor import Executor
-from trizone.cluster.runtime.pace import TimeShare
+from trizone.storagenode.core.load_level import NodeJob
 from trizone.storagenode.feeds.block_fill import BlockFills
 from trizone.storagenode.feeds.feed import Consumer
 from trizone.storagenode.feeds.propagation import Propagation
@@ -29,7 +29,7 @@ from trizone.storagenode.state.changes.readers import STREAM
 class Feeds:
     """Everything on a node that follows change rows. `report` asks for an early report to auto-admin.
 
-    Backfills of new indexes keep to `share` of the node's time, and sort their rows in the files of `scratch`.
+    Backfills of new indexes keep to a share of the node's time, and sort their rows in the files of `scratch`.
     """
 
     def __init__(
@@ -37,11 +37,11 @@ class Feeds:
         parts: NodeParts,
         requests: Executor,
         report: Callable[[], None],
-        share: TimeShare,
         scratch: Scratch,
         is_low_on_space: Callable[[HostedReplica], bool],
     ) -> None:
         settings, clock, replicas = parts.settings, parts.clock, parts.replicas.__iter__
+        share = parts.level.shares[NodeJob.OWN_JOBS]
         self.loop = ReaderLoop(clock, replicas, requests, report, share)
         self.indexes = Propagation(self.loop, clock, requests, BlockFills(requests, parts.tasks, share, scratch))
         self.regions = Regions(self.loop, clock, settings.region_retention, parts.topology)

@@ -21,6 +21,7 @@ from typing import Final
 from trizone.cluster.features import Feature
 from trizone.cluster.impairments import Impairment
 from trizone.cluster.wire import node_pb2, replication_pb2
+from trizone.storagenode.core.load_level import LoadLevel
 from trizone.storagenode.impairment.evacuation import Evacuation
 from trizone.storagenode.impairment.judge import Examination, Judge
 from trizone.storagenode.impairment.meter import Meter
@@ -45,12 +46,7 @@ class ImpairmentMonitor:
     """Owns the node's verdict on itself. `report_soon` has it sent to auto-admin."""
 
     def __init__(
-        self,
-        parts: NodeParts,
-        pressure: Pressure,
-        cpu_seconds: Callable[[], float],
-        report_soon: Callable[[], None],
-        has_clients: Callable[[], bool],
+        self, parts: NodeParts, pressure: Pressure, cpu_seconds: Callable[[], float], report_soon: Callable[[], None]
     ) -> None:
         self.times_impaired = 0
         self.signs = Signs()
@@ -63,7 +59,7 @@ class ImpairmentMonitor:
         self._peers = parts.peers
         self._vitals = parts.peers.vitals
         self._report_soon = report_soon
-        self._has_clients = has_clients
+        self._level = parts.level
         self._meter = Meter(parts, cpu_seconds)
         self._judge = Judge(parts.settings.zone, parts.settings.impaired_after)
         self._evacuation = Evacuation(parts, pressure)
@@ -100,7 +96,7 @@ class ImpairmentMonitor:
         found = self._meter.read(now)
         self.signs = found.measured
         self._vitals.age()  # forgets the vitals of peers that have fallen silent
-        self._vitals.has_clients = self._has_clients()
+        self._vitals.has_clients = self._level.current() >= LoadLevel.LIGHT
         peers = self._peers_in_other_zones()
         self._judge.examine(found, peers, now)
         # A suspicion is a delay that clients would notice, and that the node's own load does not explain.

@@ -12,6 +12,7 @@ from trizone.cluster.runtime.executor import BlockingExecutor
 from trizone.cluster.runtime.tasks import Tasks
 from trizone.cluster.settings import StorageNodeSettings
 from trizone.storagenode.core.identity import DowngradeGuard, Identity
+from trizone.storagenode.core.load_level import LoadGauge
 from trizone.storagenode.log.damaged_segments import DamagedSegments
 from trizone.storagenode.log.node_log import NodeLog
 from trizone.storagenode.log.reader import EntryReader
@@ -38,6 +39,7 @@ class NodeParts:
     tasks: Tasks
     transport: Transport
     executor: BlockingExecutor
+    level: LoadGauge  # tells jobs when to yield to clients
     space: DiskSpace
     stores: Stores
     folder: SnapshotFolder

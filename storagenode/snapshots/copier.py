@@ -96,7 +96,7 @@ class SnapshotCopier:
     @property
     def sync_bytes(self) -> int:
         """How much of a download or a restored store may be written between two syncs now."""
-        return SYNC_BYTES if self.pace.has_load() else IDLE_SYNC_BYTES
+        return SYNC_BYTES if self.pace.is_busy() else IDLE_SYNC_BYTES
 
     def logged_since(self, partition: int) -> int:
         """Return the bytes that the partition has logged since its last snapshot, or since the node started."""

@@ -117,6 +117,7 @@ class Installer:
 
     def __init__(self, parts: NodeParts, copier: SnapshotCopier) -> None:
         self._clock = parts.clock
+        self._level = parts.level
         self._transport = parts.transport
         self._tasks = parts.tasks
         self._peers = parts.peers
@@ -430,7 +431,7 @@ class Installer:
             await asyncio.sleep(POLL_INTERVAL_S)
             return
         if reply.busy:
-            self._copier.pace.hear_of_load()
+            self._level.note_loaded_source()
         await self._executor.run(partial(incoming.writer.write, reply.data, self._copier.sync_bytes))
         self.fetched_bytes += len(reply.data)
         delay = self._copier.pace.charge(len(reply.data))

@@ -2,11 +2,9 @@
 
 from __future__ import annotations
 
-import asyncio
-from collections.abc import Callable
-
-from trizone.cluster.runtime.pace import LoadDetector, Pace
+from trizone.cluster.runtime.pace import Pace
 from trizone.cluster.settings import DEFAULT_SNAPSHOT_BYTES_PER_SECOND
+from trizone.storagenode.core.load_level import NodeJob
 from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.snapshots.copier import SnapshotCopier
 from trizone.storagenode.snapshots.installer import Installer
@@ -18,20 +16,18 @@ from trizone.storagenode.snapshots.trimmer import LogTrimmer
 class Snapshots:
     """The snapshot parts of one node, which runs each function in `loops` as a task.
 
-    They share one rate limit, `pace`. Copying slows down while the log is written, the request count `requests()`
-    rises, or `is_busy()`. An idle node is limited only if the operator has chosen a rate (`limits_idle`).
+    They share one rate limit, `pace`. An idle node is limited only if the operator has chosen a rate.
     """
 
-    def __init__(self, parts: NodeParts, is_busy: Callable[[], bool], requests: Callable[[], int]) -> None:
+    def __init__(self, parts: NodeParts) -> None:
         self.trimmer = LogTrimmer(parts)
         rate = parts.settings.snapshot_bytes_per_second
-        writing, serving = LoadDetector(parts.clock, lambda: parts.flusher.flushes), LoadDetector(parts.clock, requests)
         pace = Pace(
             rate,
             parts.clock,
-            asyncio.sleep,
-            self.trimmer.is_urgent,
-            lambda: writing() or serving() or is_busy(),
+            lambda: parts.level.slows(NodeJob.SNAPSHOTS),
+            NodeJob.SNAPSHOTS.rate,
+            is_urgent=self.trimmer.is_urgent,
             limits_idle=rate != DEFAULT_SNAPSHOT_BYTES_PER_SECOND,
         )
         self.copier = SnapshotCopier(parts, pace)

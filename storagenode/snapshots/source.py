@@ -23,6 +23,7 @@ from typing import Final
 
 from trizone.cluster.runtime.running_time import RunningTime
 from trizone.cluster.wire import replication_pb2
+from trizone.storagenode.core.load_level import NodeJob
 from trizone.storagenode.replicas.containment import containing
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.incidents import ReplicaWork
@@ -70,6 +71,7 @@ class SnapshotSource:
 
     def __init__(self, parts: NodeParts, copier: SnapshotCopier, trimmer: LogTrimmer, keeper: SnapshotKeeper) -> None:
         self._clock = parts.clock
+        self._level = parts.level
         self._time = RunningTime(parts.clock, IDLE_FULL_SECONDS / 2)
         self._tasks = parts.tasks
         self._replicas = parts.replicas
@@ -111,7 +113,7 @@ class SnapshotSource:
         if request.only_if_serving and not hosted.may_serve:  # it has halted meanwhile
             reply = _Reply(state=_Reply.NONE)
         if reply.data:
-            reply.busy = self._copier.pace.is_busy()
+            reply.busy = self._level.slows(NodeJob.SNAPSHOTS, counts_source=False)
             self.sent_bytes += len(reply.data)
             delay = self._copier.pace.charge(len(reply.data))
             if delay > HOLD_SECONDS:

@@ -30,8 +30,6 @@ STEP_COST_MIN: Final = STEP_BYTES // 2
 GROWTH_FACTOR: Final = 4
 """For each byte that the replica grows, this many are copied outside the rate limit, so that the copy ends."""
 STEPS_AT_ONCE: Final = 8
-COPIES_SHARE: Final = 0.25
-"""The share of the node's time that copies get beside clients, besides what they need to outrun the writes."""
 
 
 class Destination(NamedTuple):

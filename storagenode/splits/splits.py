@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from trizone.cluster.runtime.pace import TimeShare
+from trizone.storagenode.core.load_level import NodeJob
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.replicas.registry import Replicas
 from trizone.storagenode.snapshots.copier import SnapshotCopier
 from trizone.storagenode.splits.children import Children
 from trizone.storagenode.splits.coordinator import SplitCoordinator
-from trizone.storagenode.splits.live_copy import COPIES_SHARE, LiveCopies
+from trizone.storagenode.splits.live_copy import LiveCopies
 from trizone.storagenode.splits.members import MemberCalls
 from trizone.storagenode.splits.participant import Participant
 from trizone.storagenode.splits.participants import Participants
@@ -23,19 +23,13 @@ class Splits:
     """The parts of one node that split partitions. `StorageNode` builds it.
 
     `registry` returns the node's replica registry. It is a function because the registry is built later: its replicas
-    send their events to these parts. `beat_soon` sends an early heartbeat. While `has_clients()`, copying rows takes
-    only `COPIES_SHARE` of the node's time.
+    send their events to these parts. `beat_soon` sends an early heartbeat.
     """
 
     def __init__(
-        self,
-        parts: NodeParts,
-        copier: SnapshotCopier,
-        registry: Callable[[], Replicas],
-        beat_soon: Callable[[], None],
-        has_clients: Callable[[], bool],
+        self, parts: NodeParts, copier: SnapshotCopier, registry: Callable[[], Replicas], beat_soon: Callable[[], None]
     ) -> None:
-        share = TimeShare(parts.clock, has_clients, COPIES_SHARE)
+        share = parts.level.shares[NodeJob.LIVE_COPIES]
         self.copies = copies = LiveCopies(parts.stores, parts.executor, copier.pace, share)
         release = Release(parts, copies, copier)
 

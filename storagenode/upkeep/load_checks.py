@@ -10,8 +10,9 @@ import asyncio
 from functools import partial
 
 from trizone.cluster.blocks.store_checks import ANSWER_AFTER_S
-from trizone.cluster.runtime.pace import JobSteps, TimeShare
+from trizone.cluster.runtime.pace import JobSteps
 from trizone.cluster.wire import node_pb2
+from trizone.storagenode.core.load_level import NodeJob
 from trizone.storagenode.core.store_errors import DAMAGE, StoreError
 from trizone.storagenode.replicas.containment import retrying
 from trizone.storagenode.replicas.hosted import HostedReplica
@@ -27,13 +28,13 @@ APPLY_POLLS, APPLY_POLL_INTERVAL_S = 200, 0.01
 class LoadChecks:
     """Serves Node/Verify. A check goes on between two calls. `verified` counts the stores that have passed."""
 
-    def __init__(self, parts: NodeParts, share: TimeShare) -> None:
+    def __init__(self, parts: NodeParts) -> None:
         self.verified = 0
         self._cluster_id = parts.settings.cluster_id
         self._replicas = parts.replicas
         self._tasks = parts.tasks
         self._vitals = parts.peers.vitals
-        self._share = share
+        self._share = parts.level.shares[NodeJob.OWN_JOBS]
         self._checks: dict[int, asyncio.Task[None]] = parts.replicas.notes()  # by partition
 
     async def serve(self, message: bytes) -> bytes:

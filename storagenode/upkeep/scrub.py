@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Callable, Iterable
+from collections.abc import Iterable
 from functools import partial
 from typing import Final
 
@@ -17,6 +17,7 @@ from trizone.cluster.net.envelope import Envelope
 from trizone.cluster.net.transport import TransportError
 from trizone.cluster.runtime.pace import Pace
 from trizone.cluster.wire import replication_pb2
+from trizone.storagenode.core.load_level import NodeJob
 from trizone.storagenode.core.log_errors import LogCorrupt, LogTrimmed
 from trizone.storagenode.core.store_errors import DAMAGE, StoreLocked
 from trizone.storagenode.replicas.containment import containing
@@ -64,10 +65,10 @@ def rate(work: int, interval: float, allowed: int) -> int:
 class Scrub:
     """A node's two scrub loops, `run` and `run_comparing`, and the handler `serve` for other nodes' comparisons.
 
-    The scrub slows down while `busy` returns True. The public counters are for metrics.
+    The public counters are for metrics.
     """
 
-    def __init__(self, parts: NodeParts, repairs: Repairs, busy: Callable[[], bool]) -> None:
+    def __init__(self, parts: NodeParts, repairs: Repairs) -> None:
         self._clock = parts.clock
         self._transport = parts.transport
         self._log = parts.log
@@ -80,7 +81,8 @@ class Scrub:
         self._cluster_id = parts.settings.cluster_id
         self._interval = parts.settings.scrub_interval
         self._settings = parts.settings
-        self._pace = Pace(parts.settings.scrub_bytes_per_second, self._clock, asyncio.sleep, lambda: False, busy)
+        is_slowed = partial(parts.level.slows, NodeJob.SCRUB)
+        self._pace = Pace(parts.settings.scrub_bytes_per_second, self._clock, is_slowed, NodeJob.SCRUB.rate)
         self._undecided: dict[int, int] = parts.replicas.notes()  # partition → consecutive undecided rounds
         self._rounds = 0
         self._agreed: dict[int, tuple[int, int]] = parts.replicas.notes()

@@ -2,11 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
 from functools import partial
 
 from trizone.cluster.requests.executor import Executor
-from trizone.cluster.runtime.pace import LoadDetector
 from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.snapshots.snapshots import Snapshots
 from trizone.storagenode.storage.checkpoints.schedule import Schedule
@@ -26,15 +24,12 @@ from trizone.storagenode.upkeep.ttl import TimeToLive
 class NodeUpkeep:
     """The maintenance jobs of one node, which runs each function in `loops` as a task.
 
-    `calls` sends requests to other partitions. `received` counts the node's requests, to which the *scrub*, a slow
-    search for damaged data, gives way. `schedule` decides when stores are synced; an ephemeral node never syncs them.
+    `calls` sends requests to other partitions. `schedule` decides when stores are synced, unless the node is ephemeral.
     """
 
-    def __init__(
-        self, parts: NodeParts, snapshots: Snapshots, calls: Executor, received: Callable[[], int], schedule: Schedule
-    ) -> None:
+    def __init__(self, parts: NodeParts, snapshots: Snapshots, calls: Executor, schedule: Schedule) -> None:
         self.repairs = Repairs(parts, snapshots.copier, snapshots.installer)
-        self.scrub = Scrub(parts, self.repairs, LoadDetector(parts.clock, received))
+        self.scrub = Scrub(parts, self.repairs)
         self.settling = TransactionResolver(parts, calls)
         guard = ExpiryGuard(parts.clock, parts.topology, parts.settings.region_retention)
         self.expiry = TimeToLive(parts.clock, parts.replicas, parts.settings.ttl_sweep_interval, guard)

@@ -11,6 +11,7 @@ from tests.integration.api.streams import all_records, arn_of, create, failure, 
 from tests.integration.threaded_services import WAIT_S, ThreadedServices, client_of
 from tests.support.waiting import eventually_async
 from trizone.cluster.catalog.topology import Topology
+from trizone.storagenode.core.load_level import NodeJob
 from trizone.storagenode.feeds.feed import Consumer
 from trizone.storagenode.feeds.reader_loop import ReaderLoop
 from trizone.storagenode.feeds.shard_rollover import ShardRollover
@@ -145,7 +146,7 @@ def test_shards_expire_after_their_records_and_with_their_stream(cluster):
     shards, early = roll(cluster, arn), iterators(streams, arn)[0]
 
     async def age(node, retention):
-        loop = ReaderLoop(node.clock, list, node.calls, node.report_soon, node.load.own_jobs)
+        loop = ReaderLoop(node.clock, list, node.calls, node.report_soon, node.load.level.shares[NodeJob.OWN_JOBS])
         loop.register("stream", Consumer(partial(StreamTrimming, clock=node.clock), retention=retention))
         for hosted in node.hosted_all():
             loop.expire(hosted)

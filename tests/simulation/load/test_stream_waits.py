@@ -67,11 +67,11 @@ def test_a_wait_ends_with_a_commit_or_its_time_and_is_neither_load_nor_slow(capl
             assert seconds < GATHER_SECONDS / 5
 
         for wait_ms, expected in ((2_000, 2.0), (60_000, stream_waits.WAIT_SECONDS_MAX)):
-            before = waiter.leader.node.load.requests
+            before = waiter.leader.node.requests
             pages, seconds = await timed(await waiter.wait(wait_ms, count=300))
             assert all(page.at_head for page in pages)
             assert seconds == pytest.approx(expected, abs=0.2)
-            assert waiter.leader.node.load.requests - before < 10
+            assert waiter.leader.node.requests - before < 10
         assert not any(hosted.watchers for hosted in waiter.leader.hosted_all())
 
         with patch.object(stream_waits, "WAITS_MAX", 1):

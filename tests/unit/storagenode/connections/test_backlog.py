@@ -12,7 +12,8 @@ from tests.support.waiting import until
 from trizone.cluster.runtime.pace import CLIENTS_LINGER_S
 from trizone.cluster.runtime.tasks import Tasks
 from trizone.storagenode.connections.backlog import LONG_READS_AT_ONCE, Backlog, QueuedRequest
-from trizone.storagenode.connections.load import BACKGROUND_SHARE, WAITING_BYTES_MAX, ServingLoad
+from trizone.storagenode.connections.load import WAITING_BYTES_MAX, ServingLoad
+from trizone.storagenode.core.load_level import NodeJob
 
 STEP_S = 0.001
 
@@ -30,7 +31,7 @@ class Node:
         def step():
             self.steps.append(name)
             self._worked += STEP_S
-            self.load.client_seconds += STEP_S * (name == "client")
+            self.load.level.client_seconds += STEP_S * (name == "client")
             return self.steps.count(name) == steps
 
         waiting = QueuedRequest(name, step, lambda: self.given_up.append(name), until, size, cancellable, **options)
@@ -131,7 +132,7 @@ async def test_background_work_keeps_its_share_beside_clients_and_has_all_withou
     await node.drain()
     last_client = len(node.steps) - node.steps[::-1].index("client")
     assert node.steps[1_000:last_client].count("export") / (last_client - 1_000) == pytest.approx(
-        BACKGROUND_SHARE, rel=0.2
+        NodeJob.BACKGROUND_REQUESTS.share, rel=0.2
     )
     assert node.boottime() < 4_000 * STEP_S + CLIENTS_LINGER_S + 0.5
 

@@ -20,10 +20,11 @@ from tests.support.fakes.router import CLUSTER
 from tests.support.simulated.machine import SimulatedClock
 from tests.support.simulated.virtual_loop import run_virtual
 from trizone.cluster.net.transport import TransportError
-from trizone.cluster.runtime.pace import BUSY_EVENTS, BUSY_SHARE, HURRY, SAMPLE_INTERVAL_S, LoadDetector, Pace
+from trizone.cluster.runtime.pace import HURRY, Pace
 from trizone.cluster.settings import DEFAULT_SNAPSHOT_BYTES_PER_SECOND
 from trizone.cluster.wire import replication_pb2
 from trizone.replication.messages import FIRST_OF_EPOCH, Append, Entry
+from trizone.storagenode.core.load_level import LoadLevel
 from trizone.storagenode.replicas.health import Damage, Found
 from trizone.storagenode.replicas.states import StorePurpose
 from trizone.storagenode.snapshots.installer import CALL_TIMEOUT_S, FetchOutcome, _Fetch
@@ -458,7 +459,7 @@ def test_pace_holds_its_rate_over_many_small_steps() -> None:
     async def story() -> None:
         loop = asyncio.get_running_loop()
         hurries = False
-        pace = Pace(1000, SimulatedClock(), asyncio.sleep, lambda: hurries)
+        pace = Pace(1000, SimulatedClock(), lambda: False, is_urgent=lambda: hurries)
         began = loop.time()
         await asyncio.gather(*(pace.take(10) for _ in range(50)))
         for _ in range(50):
@@ -475,27 +476,25 @@ def test_pace_holds_its_rate_over_many_small_steps() -> None:
     run_virtual(story())
 
 
-def test_pace_leaves_most_to_clients_while_they_write() -> None:
-    async def story() -> None:
-        loop, clock = asyncio.get_running_loop(), SimulatedClock()
-        flushes = 0
-        busy = LoadDetector(clock, lambda: flushes)
-        pace = Pace(1000, clock, asyncio.sleep, lambda: False, busy)
-        assert not busy()
-        for per_second, share in ((2 * BUSY_EVENTS, BUSY_SHARE), (BUSY_EVENTS // 2, 1)):
-            await asyncio.sleep(SAMPLE_INTERVAL_S)
-            flushes += int(per_second * SAMPLE_INTERVAL_S)
+def test_a_follower_copies_at_a_quarter_of_the_rate_while_its_log_is_written() -> None:
+    async def story(transfer) -> None:
+        loop, follower = asyncio.get_running_loop(), transfer.target
+        assert not follower.pace.is_busy()
+        for flushes, seconds in ((40, 0.4), (10, 0.1)):
+            await asyncio.sleep(1)
+            follower.node.parts.flusher.flushes += flushes
             began = loop.time()
-            await pace.take(100)
-            assert loop.time() - began == pytest.approx(0.1 * share)
+            await follower.pace.take(100)
+            assert loop.time() - began == pytest.approx(seconds)
 
-    run_virtual(story())
+    run(story, 1000)
 
 
 @pytest.mark.parametrize("is_source_busy", [False, True])
 def test_the_default_rate_limits_a_follower_only_while_its_source_has_clients(is_source_busy):
     async def story(transfer):
-        transfer.source.pace.is_busy = lambda: is_source_busy
+        if is_source_busy:
+            transfer.source.node.parts.level.current = lambda: LoadLevel.LOADED
         transfer.source.put(12)
         await transfer.fetch()
         assert (transfer.target.pace.charge(CHUNK_BYTES) > 0) == is_source_busy
@@ -508,7 +507,8 @@ def test_a_download_syncs_often_only_while_its_source_has_clients(is_source_busy
     write, asked = SnapshotWriter.write, []
 
     async def story(transfer):
-        transfer.source.pace.is_busy = lambda: is_source_busy
+        if is_source_busy:
+            transfer.source.node.parts.level.current = lambda: LoadLevel.LOADED
         transfer.source.put(12)
         monkeypatch.setattr(SnapshotWriter, "write", lambda *given: (asked.append(given[2]), write(*given)))
         await transfer.fetch()
