@@ -91,9 +91,8 @@ class NodeEvents:
     def committed(self, hosted: HostedReplica) -> None:
         """Put the leader's new commit position into the next beat to each follower's node."""
         for member in hosted.replica.membership.members:
-            node = hosted.node_of(member.replica)
-            if node in self._peers.leads:
-                self._peers.leads[node].commit_moved(hosted.partition_id, hosted.replica.commit)
+            if (beats := self._peers.leads.get(hosted.nodes.get(member.replica, 0))) is not None:
+                beats.commit_moved(hosted.partition_id, hosted.replica.commit)
 
     def role_changed(self, hosted: HostedReplica) -> None:
         """Report to auto-admin, and send a new leader's first beat now: strong reads need its lease."""

@@ -65,6 +65,7 @@ from trizone.storagenode.impairment.space_pressure import Pressure
 from trizone.storagenode.log.damaged_segments import DamagedSegments
 from trizone.storagenode.log.reader import EntryReader
 from trizone.storagenode.replicas.applier import Applier
+from trizone.storagenode.replicas.cold_commits import ColdCommits
 from trizone.storagenode.replicas.context import ReplicaContext
 from trizone.storagenode.replicas.directory import ReplicaDirectory
 from trizone.storagenode.replicas.elections import ElectionTimers
@@ -104,6 +105,7 @@ from trizone.storagenode.state.locked import committed_seal
 from trizone.storagenode.state.stale_reads import StaleReads
 from trizone.storagenode.storage import stop_files
 from trizone.storagenode.storage.catalog_copy import load_catalog
+from trizone.storagenode.storage.paging.fetcher import PageFetcher
 from trizone.storagenode.storage.snapshot_folder import SnapshotFolder
 from trizone.storagenode.upkeep.encrypting import Encrypting
 from trizone.storagenode.upkeep.load_checks import LoadChecks
@@ -138,6 +140,15 @@ class StorageNode:
         self.load = ServingLoad(seams.clock)
         self.stream_waits = StreamWaits(seams.clock)
         self.space = DiskSpace(settings, seams.disk, seams.stores, seams.clock)
+        self.pages = PageFetcher(
+            seams.clock,
+            self.tasks,
+            seams.page_executor or seams.executor,
+            lambda: (hosted.store for hosted in self.replicas),
+            self.load.level.note_page_wait,
+            seams.page_faults,
+        )
+        self.cold_commits = ColdCommits(self.tasks)
         self.keys = NodeKeys(seams.ring)
         self._metrics_address = ""
         self._opened = ExitStack()  # what a start must close before it tries again
@@ -342,6 +353,7 @@ class StorageNode:
             self._random,
             lambda: topology().enabled(Feature.CONTROL_LANE),
             self.attester,
+            self.cold_commits,
         )
         self.load.level.flushes = lambda: self.flusher.flushes
         self.load.level.peers_have_clients = self.peers.vitals.peers_have_clients
@@ -356,6 +368,7 @@ class StorageNode:
             tasks=self.tasks,
             transport=self.transport,
             executor=self._seams.executor,
+            pages=self.pages,
             level=self.load.level,
             space=self.space,
             stores=self._seams.stores,
@@ -440,6 +453,8 @@ class StorageNode:
             peers.vitals,
             parts.topology,
             self.errors,
+            self.pages,
+            self.cold_commits,
             seams.lazy_partitions,
         )
         self._loops.append(partial(self._context.health_file.run, seams.executor))

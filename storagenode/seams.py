@@ -46,6 +46,10 @@ class Seams:
     """The bytes of lost stores that a start restores from snapshots. The others are restored while the node serves."""
     on_error: Callable[[Exception], None] = tell_tests
     """Hears of each unforeseen error that the node has kept to one replica."""
+    page_executor: BlockingExecutor | None = None
+    """Reads the stores' pages into memory. With None, `executor` is used."""
+    page_faults: Callable[[], int] = lambda: 0
+    """Counts how often the process has waited for a mapped page. Pages are fetched only once it has."""
     lazy_partitions: bool = False
     """Whether a new partition may stay unopened until its first request. Only a single-process cluster sets it."""
     cpu_seconds: Callable[[], float] = lambda: 0.0

@@ -16,6 +16,7 @@ from bisect import insort
 from collections import deque
 from collections.abc import Callable, Hashable, Iterable
 from dataclasses import dataclass
+from itertools import islice
 from operator import attrgetter
 from typing import Final
 
@@ -25,12 +26,15 @@ from trizone.dynamo.backoff import Backoff
 from trizone.storagenode.connections.load import ServingLoad
 from trizone.storagenode.connections.read_pacing import ReadPace
 from trizone.storagenode.core.load_level import NodeJob
+from trizone.storagenode.storage.paging.fetcher import PageFetch
 
 STREAM_ALLOWANCE_BYTES: Final = 1 << 20
 """Even when the node's backlogs are full, it keeps reading a stream that has less than this queued."""
 STEPS_PER_TURN: Final = 256
 LONG_READS_AT_ONCE: Final = 8
 """How many long reads advance at once, since each builds a page of up to 1 MB. Others hold at most one slice."""
+COLD_READS_AT_ONCE: Final = 16
+"""So many more may have begun while they wait for pages, so that cold tables do not hold up a warm one."""
 IDLE_PAUSE_MIN_S, IDLE_PAUSE_MAX_S = 0.001, 0.008
 """The pause doubles between these bounds while no queue can take a step."""
 
@@ -61,7 +65,14 @@ class QueuedRequest:
     """Orders a queue. For a read it is the client's request id, which rises with time, so a scan that arrives from its
     previous partition keeps its place."""
     may_run: Callable[[], bool] = _always
+    fetch: PageFetch | None = None
+    """The fetching of the pages that its next step needs."""
     is_removed: bool = False
+
+    @property
+    def awaits_pages(self) -> bool:
+        """Whether its next step would have to wait for the disk."""
+        return self.fetch is not None and not self.fetch.is_done
 
 
 class Backlog:
@@ -194,6 +205,8 @@ class Backlog:
             self._remove_first(key)
             first.expire()
             return True
+        if first.fetch is not None and first.awaits_pages:
+            return False
         if self._is_congested() or not first.may_run() or (first.is_background and load.background.rest_s(now)):
             return False
         if key in self._long_read_queues and not self._long_read_may_step(key, now):
@@ -205,17 +218,18 @@ class Backlog:
 
     def _long_read_may_step(self, key: Hashable, now: float) -> bool:
         """Return whether this queue is among the first `LONG_READS_AT_ONCE`, and the pace allows another slice."""
-        if (
-            len(self._long_read_queues) > LONG_READS_AT_ONCE
-            and key not in list(self._long_read_queues)[:LONG_READS_AT_ONCE]
-        ):
-            return False
+        if len(self._long_read_queues) > LONG_READS_AT_ONCE:
+            begun = islice(self._long_read_queues, LONG_READS_AT_ONCE + COLD_READS_AT_ONCE)
+            if key not in islice((each for each in begun if not self.queues[each][0].awaits_pages), LONG_READS_AT_ONCE):
+                return False
         return self._pace.allows(now, self._long_reads, is_busy=self._load.level.slows(NodeJob.LONG_READS))
 
     def _remove_first(self, key: Hashable) -> None:
         queue = self.queues[key]
         request = queue.popleft()
         request.is_removed = True
+        if request.fetch is not None:
+            request.fetch.cancel()
         request.step = request.may_run = _always  # they may refer to `request`, and the cycle would hold the reply
         self._load.remove(request.size)
         self._bytes -= request.size

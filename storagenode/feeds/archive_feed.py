@@ -24,12 +24,20 @@ from trizone.storagenode.feeds.feed import Consumer, Feed
 from trizone.storagenode.feeds.reader_loop import ReaderLoop
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.node_parts import NodeParts
-from trizone.storagenode.state.changes.archive_reads import SLICE_BYTES, change_slice, continues, item_slice
+from trizone.storagenode.state.changes.archive_reads import (
+    SLICE_BYTES,
+    SLICE_ITEMS,
+    change_slice,
+    continues,
+    item_slice,
+)
 from trizone.storagenode.state.changes.readers import ARCHIVE, ARCHIVE_READER, Reader
-from trizone.storagenode.state.changes.slices import has_change
+from trizone.storagenode.state.changes.slices import expect_changes, has_change
 from trizone.storagenode.state.commands.indexes import encode_read
 from trizone.storagenode.storage import layout
-from trizone.storagenode.storage.integrity.verification import STEP_ROWS, Verification
+from trizone.storagenode.storage.integrity.verification import STEP_ROWS, Verification, expect_step
+from trizone.storagenode.storage.paging.lookups import RowRange
+from trizone.storagenode.storage.paging.probe import RowProbe
 
 STALLED_S: Final = 30.0
 """Changes that have waited this long count as a backlog."""
@@ -85,6 +93,16 @@ class ArchiveFeeds:
                 items=applied.items, size=applied.size, reader_position=feed.reader.position, archive=rows
             )
         )
+
+    def expect(self, hosted: HostedReplica, request: storage_pb2.ArchiveRead, probe: RowProbe) -> None:
+        """Tell the probe which rows `handle` will read."""
+        if request.items_from:
+            probe.expect_items(request.items_from, SLICE_ITEMS, self._share.step_size(SLICE_BYTES))
+        elif request.verify:
+            running = (feed.verification for feed in self.loop.feeds(hosted) if isinstance(feed, ArchiveFeed))
+            expect_step(next(running, None), self._share.step_size(STEP_ROWS), probe)
+        elif request.changes:
+            expect_changes(request.after, probe)
 
     def must_give_up(self, feed: Feed) -> bool:
         """Return whether this feed must give up its backlog.
@@ -148,6 +166,12 @@ class ArchiveFeed(Feed):
         """Return whether the archiver's position belongs to this log, and not to another copy of the cluster."""
         is_ahead = cursor.after > self.hosted.partition.applied.position
         return not is_ahead and continues(self.hosted.store, cursor, self.reader.position)
+
+    def expect_step(self, probe: RowProbe) -> None:
+        """Expect the next slice of a backlog that is being measured."""
+        if self._measured:
+            low, high = layout.change_key(self._measured[-1][0] + 1), layout.prefix_end(layout.CHANGE)
+            probe.expect_range(RowRange(low, high, MEASURED_ROWS + 1, MEASURED_BYTES))
 
     def send(self) -> None:
         """Give up the backlog if it has grown too large. This sends nothing, because the archiver pulls."""

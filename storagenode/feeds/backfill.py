@@ -14,7 +14,8 @@ from typing import Final
 from trizone.storagenode.feeds.feed import Feed
 from trizone.storagenode.state.changes.readers import Fill
 from trizone.storagenode.state.commands.indexes import TouchCommand, decode_touch, encode_touch
-from trizone.storagenode.storage.integrity.verification import Verification
+from trizone.storagenode.storage.integrity.verification import Verification, expect_step
+from trizone.storagenode.storage.paging.probe import RowProbe
 
 ROUNDS: Final = 3
 """Each round costs a walk over the whole store, and a new leader repeats the unfinished one."""
@@ -39,6 +40,13 @@ class Backfill:
     def is_verifying(self) -> bool:
         """Whether `step` has more to do without any event."""
         return self._verification is not None
+
+    def expect_step(self, verified_rows: int, probe: RowProbe) -> None:
+        """Tell the probe which rows the next step will read."""
+        if self._round_end is None:
+            self._feed.expect_fill(self.through, probe)
+        else:
+            expect_step(self._verification, verified_rows, probe)
 
     def step(self, fill: Fill, verified_rows: int) -> bytes | None:
         """Return the next TOUCH entry if one is due, or verify `verified_rows` rows. Raises CorruptItem, StoreBroken.

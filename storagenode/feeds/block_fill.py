@@ -27,6 +27,7 @@ import asyncio
 import logging
 from collections.abc import Callable
 from contextlib import closing
+from functools import partial
 from typing import Final
 
 from trizone.cluster.blocks.loader import BlockLoader, FencedError
@@ -50,7 +51,8 @@ from trizone.storagenode.replicas.incidents import ReplicaWork
 from trizone.storagenode.replicas.states import StorePurpose
 from trizone.storagenode.state.changes.readers import Fill
 from trizone.storagenode.state.commands.indexes import encode_touch
-from trizone.storagenode.storage.integrity.verification import STEP_ROWS, Verification
+from trizone.storagenode.storage.integrity.verification import STEP_ROWS, Verification, expect_step
+from trizone.storagenode.storage.paging.probe import Forecast, RowProbe
 
 ITEMS_MIN = 1024
 """A partition with fewer items is backfilled by touches, which need fewer messages."""
@@ -222,13 +224,23 @@ class BlockFill:
         while has_more():
             async with discarding(Sorter(self._scratch, encrypted=self._is_encrypted())) as sorter:
                 while has_more() and not sorter.is_full:
-                    self._check()
+                    await self._fetch_pages(self._expect_read, steps)
                     rows, items, is_done = self._read()
                     self._items_left -= items
                     await sorter.add(rows, steps)
                     await steps.rest()
                 await loader.load(sorter.pages(steps), steps)
         return is_done
+
+    async def _fetch_pages(self, forecast: Forecast, steps: JobSteps) -> None:
+        """Wait for the pages of the next step, which is no work, and check that the backfill may go on."""
+        if await self._hosted.pages.fetch(self._hosted.store, forecast):
+            steps.begin()
+        self._check()
+
+    def _expect_read(self, probe: RowProbe) -> None:
+        share = self._shared.share
+        probe.expect_items(self.through, share.step_size(READ_ROWS), share.step_size(READ_BYTES))
 
     def _read(self) -> tuple[list[BlockRow], int, bool]:
         """Read some items after `through`. Return their index rows, their number, and whether they were the last."""
@@ -264,9 +276,12 @@ class BlockFill:
     async def _verify(self) -> None:
         """Verify the store in steps. Raises CorruptItem and StoreBroken."""
         steps, verification = JobSteps(self._shared.share), Verification(self._hosted.store)
-        while not verification.step(steps.share.step_size(STEP_ROWS)):
+        while True:
+            rows = steps.share.step_size(STEP_ROWS)
+            await self._fetch_pages(partial(expect_step, verification, rows), steps)
+            if verification.step(rows):
+                return
             await steps.rest()
-            self._check()
 
     def _log_step(self, through: bytes, *, done: bool = False, is_loading: bool = False) -> int:
         """Propose a TOUCH entry without keys, and return its position."""

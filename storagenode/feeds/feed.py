@@ -17,7 +17,8 @@ from typing import NamedTuple
 
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.state.changes.readers import Fill, Reader
-from trizone.storagenode.state.changes.slices import ChangeSlice
+from trizone.storagenode.state.changes.slices import ChangeSlice, expect_changes
+from trizone.storagenode.storage.paging.probe import RowProbe
 
 
 class Feed:
@@ -46,6 +47,17 @@ class Feed:
     def wants(self) -> int | None:
         """The position after which to read; None if there is no room for more."""
         return None
+
+    def expect_step(self, probe: RowProbe) -> None:
+        """Tell the probe which rows the loop's next step will read for this feed, besides those of a backfill."""
+        if (after := self.wants()) is not None and after < self.hosted.partition.applied.position:
+            expect_changes(after, probe)
+
+    def expect_fill(self, _through: bytes, _probe: RowProbe, /) -> None:
+        """Tell the probe which rows `fill_step` will read after this key."""
+
+    def expect_expiry(self, _before_ms: int, _probe: RowProbe, /) -> None:
+        """Tell the probe which rows `expire` will read."""
 
     def take(self, changes: ChangeSlice) -> None:
         """Accept the slice that follows the position from `wants`."""

@@ -36,6 +36,7 @@ from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.state.changes.readers import INDEX, Fill, Reader, index_reader
 from trizone.storagenode.state.changes.slices import ChangeSlice
 from trizone.storagenode.state.commands.indexes import encode_touch
+from trizone.storagenode.storage.paging.probe import RowProbe
 from trizone.storagenode.storage.store import Store
 
 TOUCHED_ROWS, TOUCHED_BYTES = 128, 1 << 20
@@ -150,6 +151,10 @@ class IndexSender(Feed):
         if self._queue.read_to < fill.position or self._queue.waiting_rows > FILL_WAITING_ROWS_MAX:
             return None
         return _next_touch(self.hosted.store, self.index_table, fill.through)
+
+    def expect_fill(self, through: bytes, probe: RowProbe) -> None:
+        """Expect the items of the next backfill entry."""
+        probe.expect_items(through, TOUCHED_ROWS, TOUCHED_BYTES)
 
     def send(self) -> None:
         """Send the next batch to each idle index partition, and answer the waits that are over."""

@@ -46,6 +46,8 @@ from trizone.storagenode.state.changes.readers import (
 from trizone.storagenode.state.changes.slices import has_change, read_changes
 from trizone.storagenode.state.commands.indexes import encode_read
 from trizone.storagenode.storage.integrity.verification import STEP_ROWS
+from trizone.storagenode.storage.paging.fetcher import PageLatch
+from trizone.storagenode.storage.paging.probe import Forecast, RowProbe
 
 TICK_INTERVAL_S: Final = 5.0
 """How often every partition's progress is checkpointed, however little there is."""
@@ -84,6 +86,9 @@ class _OpenReader:
     """Whether the loop has noticed `feed.filled`, so that it reports the end of the backfill only once."""
     parent: ParentWait | None = None
     """Set until the reader has finished the parent partition."""
+    read_latch: PageLatch = field(default_factory=PageLatch)
+    fill_latch: PageLatch = field(default_factory=PageLatch)
+    awaits_pages: bool = False
 
 
 @dataclass(slots=True, eq=False)
@@ -171,7 +176,7 @@ class ReaderLoop:
             group.create_task(self._run_woken())
             group.create_task(self._run_paused())
             group.create_task(self._run_every(TICK_INTERVAL_S, self.tick))
-            group.create_task(self._run_every(expiry_interval_s, self.expire))
+            group.create_task(self._run_every(expiry_interval_s, self.expire, self._expect_expiry))
 
     async def _run_woken(self) -> None:
         """Advance the woken partitions, and yield to the event loop after each turn."""
@@ -194,12 +199,19 @@ class ReaderLoop:
             for hosted in paused:
                 self.wake(hosted)
 
-    async def _run_every(self, seconds: float, visit: Callable[[HostedReplica], None]) -> None:
+    async def _run_every(
+        self,
+        seconds: float,
+        visit: Callable[[HostedReplica], None],
+        forecast: Callable[[HostedReplica, RowProbe], None] | None = None,
+    ) -> None:
         """Call `visit` at this interval for each partition that has open feeds or should have them."""
         while True:
             await asyncio.sleep(seconds)
             leaders = [hosted for hosted in self._replicas() if hosted.partition.readers and hosted.serving]
             for hosted in dict.fromkeys((*self._led, *leaders)):
+                if forecast is not None:
+                    await hosted.pages.fetch(hosted.store, partial(forecast, hosted))
                 self._visit(hosted, visit)
                 await asyncio.sleep(0)
 
@@ -247,6 +259,8 @@ class ReaderLoop:
             return False
         more = self._read(hosted, led)
         for each in led.readers.values():
+            if each.awaits_pages:  # it must not tell its destination that there is nothing to read
+                continue
             try:
                 if each.parent is None:
                     self._fill(hosted, each)
@@ -277,12 +291,18 @@ class ReaderLoop:
             return
         led = self._open(hosted)
         for each in led.readers.values() if led is not None else ():
-            before_ms = int(max(-1, (self._clock.wall() - each.consumer.retention) * 1000))  # the retention may be inf
             try:
-                if (entry := each.feed.expire(before_ms)) is not None:
+                if (entry := each.feed.expire(self._retained_from_ms(each))) is not None:
                     hosted.propose(entry)
             except Exception as error:
                 self.failed(hosted, [each.feed.reader], error)
+
+    def _expect_expiry(self, hosted: HostedReplica, probe: RowProbe) -> None:
+        for each in self._led[hosted].readers.values() if hosted in self._led else ():
+            each.feed.expect_expiry(self._retained_from_ms(each), probe)
+
+    def _retained_from_ms(self, reader: _OpenReader) -> int:
+        return int(max(-1, (self._clock.wall() - reader.consumer.retention) * 1000))  # the retention may be inf
 
     def _open(self, hosted: HostedReplica) -> _LedPartition | None:
         """Open and close feeds to match the replica's role and applied state. Return None if it has none to run."""
@@ -327,6 +347,10 @@ class ReaderLoop:
         applied, more = hosted.partition.applied.position, False
         by_position: dict[int, list[_OpenReader]] = {}
         for each in led.readers.values():
+            if hosted.store.pages.checks_due or each.awaits_pages:
+                each.awaits_pages = not self._has_pages(hosted, each.read_latch, each.feed.expect_step)
+                if each.awaits_pages:
+                    continue
             if each.parent is None and (after := each.feed.wants()) is not None and after < applied:
                 by_position.setdefault(after, []).append(each)
         for after, readers in by_position.items():
@@ -344,6 +368,10 @@ class ReaderLoop:
                     each.items += changes.items
                     more = more or changes.more
         return more
+
+    def _has_pages(self, hosted: HostedReplica, latch: PageLatch, forecast: Forecast) -> bool:
+        """Return whether a step's pages are in memory. If not, the partition is woken once they are."""
+        return latch.opens(hosted.pages, hosted.store, forecast, partial(self.wake, hosted))
 
     def _fill(self, hosted: HostedReplica, reader: _OpenReader) -> None:
         """Advance the reader's backfill by one step, once the previous one is applied, or report that it has ended.
@@ -366,9 +394,12 @@ class ReaderLoop:
         """Take the backfill's next step once it has rested."""
         if reader.resting is not None or reader.feed.fills_itself():
             return
-        began = self._clock.boottime()
         reader.backfill = backfill = reader.backfill or Backfill(reader.feed, fill)
-        entry = backfill.step(fill, self._share.step_size(STEP_ROWS))
+        verified_rows = self._share.step_size(STEP_ROWS)
+        if not self._has_pages(hosted, reader.fill_latch, partial(backfill.expect_step, verified_rows)):
+            return
+        began = self._clock.boottime()
+        entry = backfill.step(fill, verified_rows)
         if entry is None and not backfill.is_verifying:
             return  # a reply will wake the partition
         cost_s = self._clock.boottime() - began

@@ -27,6 +27,7 @@ from trizone.storagenode.state.changes import regional_reads as reads
 from trizone.storagenode.state.changes.readers import Fill, Reader
 from trizone.storagenode.state.changes.slices import ChangeSlice
 from trizone.storagenode.state.commands.regions import encode_cut_off
+from trizone.storagenode.storage.paging.probe import RowProbe
 
 HOLD_SECONDS: Final = 3.0
 """Another replicator may take over a region's reads once the current one has been silent this long."""
@@ -95,6 +96,15 @@ class RegionFeed(Feed):
         if poll is None or poll.found.rows or poll.found.more or poll.found.next < fill.position:
             return None
         return reads.next_fill(self.hosted.store, self._number, fill.through)
+
+    def expect_fill(self, through: bytes, probe: RowProbe) -> None:
+        """Rehearse the next backfill entry."""
+        if self._poll is not None:
+            reads.next_fill(probe.rehearsal, self._number, through)
+
+    def expect_expiry(self, before_ms: int, probe: RowProbe) -> None:
+        """Rehearse the search for the oldest change."""
+        reads.oldest_change_ms(probe.rehearsal, self.reader.position, before_ms)
 
     def send(self) -> None:
         """Answer the request if there is a change, or let it wait."""

@@ -34,6 +34,9 @@ from trizone.storagenode.state.changes.readers import REGION, region_reader
 from trizone.storagenode.state.commands.regions import encode_clock, encode_tombstones
 from trizone.storagenode.state.received import encode_horizon, load_horizon
 from trizone.storagenode.state.terms import encode_term
+from trizone.storagenode.storage import layout
+from trizone.storagenode.storage.paging.lookups import RowRange
+from trizone.storagenode.storage.paging.probe import RowProbe
 
 CHECKPOINT_SECONDS: Final = 0.5
 """Minimum interval between checkpoints of a region's progress. Later changes are resent after a crash."""
@@ -91,6 +94,18 @@ class Regions:
                 responder.range(
                     reads.range_of(hosted.store, table, request.read_range, now_ms, hosted.partition.roll_call)
                 )
+
+    def expect(self, hosted: HostedReplica, request: storage_pb2.Request, probe: RowProbe) -> None:
+        """Tell the probe which rows `handle` will read. The reader loop fetches those of changes itself."""
+        match kind := request.WhichOneof("operation"):
+            case "read_region":
+                wanted = request.read_region
+                reads.expect_state(hosted.partition.readers, wanted.number, wanted.taken, probe)
+            case "drop_tombstones":
+                low, high = self._of(hosted).tombstones_through or layout.TOMBSTONE, layout.prefix_end(layout.TOMBSTONE)
+                probe.expect_range(RowRange(low, high, reads.TOMBSTONE_ROWS + 2, reads.SLICE_BYTES))
+            case "digest" | "read_range":
+                reads.expect_compared(getattr(request, kind), probe)
 
     def _of(self, hosted: HostedReplica) -> _LeaderState:
         led = self._led.get(hosted)

@@ -21,6 +21,7 @@ from trizone.storagenode.state.changes.readers import Reader
 from trizone.storagenode.state.changes.stream_shards import newest_shard
 from trizone.storagenode.state.changes.streams import stream_of, trimmed_before
 from trizone.storagenode.state.commands.indexes import encode_read
+from trizone.storagenode.storage.paging.probe import RowProbe
 
 LOW_SPACE_RETENTION_SECONDS: Final = 60.0
 """The retention of a Kinesis destination's stream while a disk is nearly full. Nobody was promised to read it later."""
@@ -40,6 +41,11 @@ class StreamTrimming(Feed):
         keep = self._lists_shards(before_ms, now_ms)
         position = trimmed_before(self.hosted.store, known, before_ms, now_ms, keep=keep)
         return encode_read({self.reader.name: position}) if position else None
+
+    def expect_expiry(self, before_ms: int, probe: RowProbe) -> None:
+        """Rehearse the search for the last record to trim."""
+        known = self.hosted.partition.readers.streams[self.reader.id]
+        trimmed_before(probe.rehearsal, known, before_ms, int(self._clock.wall() * 1000), keep=False)
 
     def _lists_shards(self, before_ms: int, now_ms: int) -> bool:
         """Whether a stream that has ended here has shards that clients must still find, even if they are empty."""

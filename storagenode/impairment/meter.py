@@ -38,6 +38,7 @@ class Meter:
         self._is_ephemeral = parts.settings.ephemeral  # it neither syncs nor probes
         self._flusher = parts.flusher
         self._peers = parts.peers
+        self._pages = parts.pages
         self._cpu_seconds = cpu_seconds
         self._timer_interval_s = parts.settings.beat_interval / CHECKS_PER_BEAT
         self._totals: deque[_LoopTotals] = deque()
@@ -56,7 +57,7 @@ class Meter:
         # The shortest round trip counts: only if all links are slow is this node the likely cause.
         measured = Signs(late_share, disk_s, min(round_trips, default=0.0))
         unexplained = measured.without_own_work(cpu_share, self._timer_interval_s)
-        return Examination(measured, unexplained, self._flusher.busy_for())
+        return Examination(measured, unexplained, max(self._flusher.busy_for(), self._pages.hanging_for()))
 
     def _loop_shares(self, now: float) -> tuple[float, float]:
         """Return the shares of the recent time by which timers ran late, and in which the process computed."""

@@ -56,6 +56,7 @@ class ImpairmentMonitor:
         self._topology = parts.topology
         self._flusher = parts.flusher
         self._space = parts.space
+        self._pages = parts.pages
         self._peers = parts.peers
         self._vitals = parts.peers.vitals
         self._report_soon = report_soon
@@ -73,6 +74,7 @@ class ImpairmentMonitor:
         while True:
             now = self._clock.boottime()
             space.measure(log_is_short=self._flusher.short_of_space)
+            self._pages.watch(is_logging=self._meter.has_flushed)
             if now - self._examined_at >= EXAMINATION_INTERVAL_S:
                 self._examine(now)
             # Publish if something is wrong, or if the last report is not empty and may have to be withdrawn.

@@ -9,14 +9,14 @@ from __future__ import annotations
 import asyncio
 import sys
 from bisect import bisect
-from collections.abc import Callable, Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from itertools import accumulate
 from operator import attrgetter
 
 from trizone.replication.messages import Entry
 from trizone.storagenode.core.store_errors import DAMAGE, StoreFull
 from trizone.storagenode.state.commands.blocks import is_block
-from trizone.storagenode.storage.store import Store
+from trizone.storagenode.storage.store import Store, WriteBatch
 
 SMALL_ENTRIES, SMALL_BYTES = 128, 128 << 10
 SLICE_BYTES = 768 << 10
@@ -35,7 +35,7 @@ _payload = attrgetter("payload")
 class ApplyQueue:
     """Gathers entries, so that many share one store transaction, and keeps those that the store refuses."""
 
-    __slots__ = ("_applied", "_apply", "_failed", "_store", "entries", "paused")
+    __slots__ = ("_applied", "_apply", "_failed", "_store", "entries", "held", "mirrors", "paused")
 
     def __init__(
         self,
@@ -50,6 +50,10 @@ class ApplyQueue:
         self._applied = applied
         self._failed = failed
         self.entries: list[Entry] = []
+        self.held: list[Entry] = []
+        """Later entries, which wait for their pages (`cold_commits.py`). Their writes have not been answered."""
+        self.mirrors: list[Callable[[WriteBatch], Awaitable[None]]] = []
+        """For each live copy of the store, a function that fetches the pages which a write will change there."""
         self.paused = False
         """Whether the store is full or broken."""
 
@@ -62,6 +66,16 @@ class ApplyQueue:
     def is_small(self) -> bool:
         """Whether a store transaction's fixed cost would be a large part of applying these entries."""
         return len(self.entries) < SMALL_ENTRIES and self.size < SMALL_BYTES
+
+    def hold(self, entries: Sequence[Entry]) -> None:
+        """Keep committed entries that are not to be applied yet."""
+        self.held += entries
+
+    def take_held(self, count: int) -> tuple[Entry, ...]:
+        """Remove and return the first held entries."""
+        taken = tuple(self.held[:count])
+        del self.held[:count]
+        return taken
 
     def flush(self, count: int = sys.maxsize) -> None:
         """Apply the entries, or the first `count` of them, unless the queue is paused."""
@@ -99,7 +113,7 @@ class ApplyQueue:
 
     def clear(self) -> None:
         """Discard the entries. They will be reloaded from the log."""
-        self.entries, self.paused = [], False
+        self.entries, self.held, self.paused = [], [], False
 
     def detach(self) -> None:
         """Drop the callbacks, which would keep a dropped replica alive in a reference cycle."""

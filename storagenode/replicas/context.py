@@ -23,6 +23,7 @@ from trizone.storagenode.capacity.meters import Meters
 from trizone.storagenode.core.identity import DowngradeGuard
 from trizone.storagenode.core.log_errors import LogCorrupt
 from trizone.storagenode.log.node_log import NodeLog
+from trizone.storagenode.replicas.cold_commits import ColdCommits
 from trizone.storagenode.replicas.error_log import NodeErrors
 from trizone.storagenode.replicas.flusher import Flusher
 from trizone.storagenode.replicas.health import Damage
@@ -36,6 +37,7 @@ from trizone.storagenode.state.partition import PartitionMachine
 from trizone.storagenode.state.stale_reads import StaleReads
 from trizone.storagenode.state.writes.deduplication import IdReader
 from trizone.storagenode.storage import layout
+from trizone.storagenode.storage.paging.fetcher import PageFetcher
 from trizone.storagenode.storage.store import SCHEMA, Store
 
 Hosted = TypeVar("Hosted", contravariant=True)
@@ -66,6 +68,8 @@ class ReplicaContext:
     vitals: NodeVitals
     topology: Callable[[], Topology]
     errors: NodeErrors
+    pages: PageFetcher
+    cold_commits: ColdCommits
     lazy_partitions: bool = False
 
     @property

@@ -68,6 +68,8 @@ class ElectionTimers:
         self._peers = peers
         self._timing = timing
         self._campaigns = Campaigns(clock, replicas, peers.lateness, timing)
+        self.watch = self._campaigns.watch
+        """Reschedules a replica whose deadline may have changed."""
         self._beat_wanted = asyncio.Event()
         self._led_since: dict[int, tuple[int, float]] = {}  # by partition: the epoch led here, and since when
         self._beats_until_scan = 0  # a scan is due at 0
@@ -77,10 +79,6 @@ class ElectionTimers:
         self._misplaced: deque[HostedReplica] = deque()  # leaders that wait to hand over to the preferred replica
         self._handing_over: list[HostedReplica] = []
         self._hand_overs_per_beat = 1
-
-    def watch(self, hosted: HostedReplica) -> None:
-        """Reschedule a replica whose deadline may have changed."""
-        self._campaigns.watch(hosted)
 
     def after_surge(self, work: Callable[[], None]) -> None:
         """Do work that no client waits for: now, or once a surge of elections is over."""

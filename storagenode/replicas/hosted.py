@@ -43,7 +43,7 @@ from trizone.storagenode.replicas.replacing.causes import Cause
 from trizone.storagenode.replicas.replacing.sources import needs_state_of
 from trizone.storagenode.replicas.replacing.state import StoreState
 from trizone.storagenode.replicas.split_progress import SplitProgress
-from trizone.storagenode.replicas.states import FORBIDDEN_BY, ReplicaState, StorePurpose, health_states
+from trizone.storagenode.replicas.states import FORBIDDEN_BY, ReplicaState, StorePurpose, core_states, health_states
 from trizone.storagenode.replicas.use import ReplicaUse
 from trizone.storagenode.space.applying import apply_entries
 from trizone.storagenode.space.disk_space import RETRY_SECONDS
@@ -83,6 +83,7 @@ class HostedReplica:
         self.table_id = table_id
         self.replica = replica
         self.store = store
+        self.pages = context.pages
         self.nodes = nodes
         self._context = context
         self.events = events
@@ -135,21 +136,10 @@ class HostedReplica:
     @property
     def states(self) -> frozenset[ReplicaState]:
         """The states that the replica is in: those of its own transitions, and those of its Raft core."""
-        replica, states = self.replica, self._states
         if self.dropped:
-            return states
-        if self.health.faults and self.health.has_intact_rows:
-            # Only its log is damaged, and its store may be the only state left. Snapshot files are named by position,
-            # and the repair downloads one at `health.covers` or later, so one below that cannot collide with it.
-            is_of_use = replica.first_position - 1 <= self.store.applied().position < self.health.covers
-            return states if is_of_use else states | {ReplicaState.EMPTY}
-        if replica.log_only:
-            states |= {ReplicaState.LOG_ONLY}
-        if replica.lacks_state:
-            states |= {ReplicaState.EMPTY}
-        if self.store_state.is_fetching or replica.wanted_snapshot is not None:
-            states |= {ReplicaState.FETCHING}
-        return states
+            return self._states
+        applied, is_fetching = self.store.applied().position, self.store_state.is_fetching
+        return self._states | core_states(self.replica, self.health, applied, is_fetching=is_fetching)
 
     def _update_states(self) -> None:
         """Derive the states from the fields. Every transition that changes one of those calls this."""
@@ -500,7 +490,10 @@ class HostedReplica:
             if not isinstance(message, AppendReply):  # those leave with their batch: `step_append`
                 context.flusher.after_flush(partial(events.send, self, message))
         if effects.apply:
-            self._apply(effects.apply)
+            if self.store.pages.checks_due or self.applying.held:
+                context.cold_commits.hold(self, effects.apply, self._apply)
+            else:
+                self._apply(effects.apply)
         if effects.role_changed:
             self._role_changed()
         if effects.load is not None:

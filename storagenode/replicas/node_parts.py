@@ -24,6 +24,7 @@ from trizone.storagenode.replicas.peers import Peers
 from trizone.storagenode.replicas.replacing.replacer import Replacer
 from trizone.storagenode.space.disk_space import DiskSpace
 from trizone.storagenode.space.plain_data import PlainData
+from trizone.storagenode.storage.paging.fetcher import PageFetcher
 from trizone.storagenode.storage.snapshot_folder import SnapshotFolder
 from trizone.storagenode.storage.store import Stores
 
@@ -39,6 +40,7 @@ class NodeParts:
     tasks: Tasks
     transport: Transport
     executor: BlockingExecutor
+    pages: PageFetcher
     level: LoadGauge  # tells jobs when to yield to clients
     space: DiskSpace
     stores: Stores

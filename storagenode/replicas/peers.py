@@ -39,6 +39,7 @@ from trizone.replication.roll_call import RollCall, run_of
 from trizone.replication.timing import Timing
 from trizone.storagenode.core.identity import Identity
 from trizone.storagenode.replicas.appends import append_from_wire
+from trizone.storagenode.replicas.cold_commits import ColdCommits
 from trizone.storagenode.replicas.directory import ReplicaDirectory
 from trizone.storagenode.replicas.fetcher import EntryFetcher
 from trizone.storagenode.replicas.hosted import HostedReplica
@@ -118,7 +119,9 @@ class Peers:
         random: Random,
         has_control_lanes: Callable[[], bool],
         attester: Attester,
+        cold_commits: ColdCommits,
     ) -> None:
+        self._cold_commits = cold_commits
         self._attester, self._roll_call = attester, attester.roll_call
         self._sent_flushes: dict[int, int] = {}  # the count of flushes in the last frame, by node
         self._greet_at = NEVER
@@ -335,6 +338,9 @@ class Peers:
                 content = frame.WhichOneof("content") if self.accepts(frame) else None
                 if content == "appends":
                     self._take_appends(frame, outbox)
+                    if self._cold_commits.sizes:
+                        followers = [self._replicas.get(each.partition) for each in frame.appends.appends]
+                        await self._cold_commits.wait_for_room(followers)
                 elif content == "beat":
                     self._take_beat(frame, outbox)
                 elif content == "votes":

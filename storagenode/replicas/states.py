@@ -9,6 +9,7 @@ from __future__ import annotations
 from enum import StrEnum, auto
 from typing import Final
 
+from trizone.replication.replica import Replica
 from trizone.storagenode.replicas.health import ReplicaHealth
 
 
@@ -94,3 +95,19 @@ def health_states(health: ReplicaHealth) -> set[ReplicaState]:
         _State.WORSE_THAN_SNAPSHOT: not health.may_take_snapshots,
     }
     return {state for state, is_in in applies.items() if is_in}
+
+
+def core_states(replica: Replica, health: ReplicaHealth, applied: int, *, is_fetching: bool) -> set[ReplicaState]:
+    """Return the states that follow from a replica's Raft core. `applied` is the position of its store."""
+    if health.faults and health.has_intact_rows:
+        # Only its log is damaged, and its store may be the only state left. Snapshot files are named by position,
+        # and the repair downloads one at `health.covers` or later, so one below that cannot collide with it.
+        return set() if replica.first_position - 1 <= applied < health.covers else {_State.EMPTY}
+    states = set()
+    if replica.log_only:
+        states.add(_State.LOG_ONLY)
+    if replica.lacks_state:
+        states.add(_State.EMPTY)
+    if is_fetching or replica.wanted_snapshot is not None:
+        states.add(_State.FETCHING)
+    return states

@@ -28,6 +28,8 @@ from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.states import StorePurpose
 from trizone.storagenode.replicas.use import ReplicaUse
 from trizone.storagenode.state.partition import PartitionMachine
+from trizone.storagenode.storage.paging.fetcher import FetchPurpose
+from trizone.storagenode.storage.paging.probe import RowProbe
 
 if TYPE_CHECKING:
     from trizone.storagenode.vectors.cache import ReplicaBlocks, VectorCache
@@ -152,7 +154,10 @@ class SearchRun:
         if self._search is None and not self._searches.admits(self._responder):
             self._responder.write(failure_of(overloaded(may_have_written=False)))
             return True
-        search = self._search = self._search or self._searches.begin(self._hosted, self._query)
+        if (search := self._search) is None:
+            search = self._search = self._searches.begin(self._hosted, self._query)
+            if self._hosted.store.pages.checks_due:  # only now can its pages be fetched
+                return False
         if not search.is_done:
             if (round_ := search.next_round(self._use.machine.eventual_rows())) is not None:
                 self._wait_for(partial(self._score, search, round_))
@@ -165,12 +170,20 @@ class SearchRun:
         self._responder.query(reply, b"")
         return True
 
+    def expect_step(self, probe: RowProbe) -> None:
+        """Tell the probe which rows the next step will load."""
+        if self._search is not None:
+            self._search.expect_round(probe)
+
     def _is_wanted(self) -> bool:
         return _serves(self._use) and not (self.waiting and self.waiting.is_removed)
 
     async def _score(self, search: VectorSearch, round_: SearchRound) -> None:
         try:
             parts = await self._searches.in_threads(round_.parts(self._searches.threads()), self._is_wanted)
+            await self._hosted.pages.fetch(
+                self._hosted.store, partial(search.expect_results, parts), FetchPurpose.REQUEST
+            )
             if self._is_wanted():  # otherwise no step follows
                 search.take(round_, parts)
         finally:

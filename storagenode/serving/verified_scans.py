@@ -13,7 +13,8 @@ from trizone.cluster.runtime.pace import TimeShare
 from trizone.cluster.wire import storage_pb2
 from trizone.storagenode.core.store_errors import DAMAGE
 from trizone.storagenode.replicas.hosted import HostedReplica
-from trizone.storagenode.storage.integrity.verification import STEP_ROWS, Verification
+from trizone.storagenode.storage.integrity.verification import STEP_ROWS, Verification, expect_step
+from trizone.storagenode.storage.paging.probe import RowProbe
 
 SCANS_MAX: Final = 256
 """Beyond this, the least recently used scan is forgotten. If it returns, its store is verified again."""
@@ -26,6 +27,14 @@ class VerifiedScans:
         self._share = share
         self._scans: dict[tuple[int, int, bool], Verification | None] = {}
         """By scan id, replica id and whether it is the recheck. The value is None once it has passed."""
+
+    def expect(self, hosted: HostedReplica, query: storage_pb2.Query, probe: RowProbe) -> bool:
+        """Tell the probe which rows the scan's verification checks next. Return False if it has passed."""
+        key = query.scan, hosted.replica.replica, query.is_recheck
+        if key in self._scans and self._scans[key] is None:
+            return False
+        expect_step(self._scans.get(key), self._share.step_size(STEP_ROWS), probe)
+        return True
 
     def verification_reply(self, hosted: HostedReplica, query: storage_pb2.Query) -> storage_pb2.QueryReply | None:
         """Advance the scan's verification, and return the reply to send instead of a page, or None once it has passed.

@@ -16,6 +16,7 @@ import logging
 from collections.abc import AsyncIterator, Callable, Iterator
 from dataclasses import replace
 from functools import partial
+from math import inf
 from typing import Final
 
 from trizone.cluster.features import Feature
@@ -30,15 +31,16 @@ from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.replicas.replacing.causes import Cause
 from trizone.storagenode.replicas.replacing.replacer import Replacement
 from trizone.storagenode.replicas.states import StorePurpose
+from trizone.storagenode.snapshots.chunks import ChunkCopier
 from trizone.storagenode.snapshots.trimming import KEEP_FOR_ALL
-from trizone.storagenode.snapshots.walking import RowsDamaged, require_whole
+from trizone.storagenode.snapshots.walking import SLICE_ROWS, RowsDamaged, require_whole
 from trizone.storagenode.state.locked import has_deferred
 from trizone.storagenode.state.partition import PartitionMachine
 from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.memory_store import MemoryStore
 from trizone.storagenode.storage.row_sums import RowWalk
-from trizone.storagenode.storage.snapshot_folder import Snapshot, SnapshotCorrupt, SnapshotReader, SnapshotWriter
-from trizone.storagenode.storage.snapshot_manifest import CHUNK_BYTES, Manifest
+from trizone.storagenode.storage.snapshot_folder import Snapshot, SnapshotCorrupt, SnapshotReader
+from trizone.storagenode.storage.snapshot_manifest import Manifest
 from trizone.storagenode.storage.store import (
     SYNC_BYTES,
     Restoration,
@@ -213,14 +215,13 @@ class SnapshotCopier:
             begin = partial(self._folder.begin, partition, replica, applied.position, encrypted)
             writer = await self._executor.run(begin)
             try:
-                try:
-                    while size := await self._executor.run(partial(_copy_chunk, copy, writer)):
-                        await self.pace.take(size)
-                except StoreBroken:
-                    await self._verify_source(hosted, walk)  # starts the repair, if damage is the cause
-                    raise
-                if verifies or hosted.needs_repair:
-                    await self._verify_source(hosted, walk)
+                chunks = ChunkCopier(hosted, copy, writer, self._executor, self.pace)
+                await chunks.advance(inf if walk is None else SLICE_ROWS)
+                if verifies or hosted.needs_repair or chunks.error:
+                    await self._verify_source(hosted, walk, chunks)  # starts the repair, if damage has ended the copy
+                await chunks.advance()
+                if chunks.error:
+                    raise chunks.error
                 return await self._executor.run(
                     partial(writer.finish, replace(manifest, encrypted=encrypted, row_bytes=copy.row_bytes))
                 )
@@ -231,19 +232,25 @@ class SnapshotCopier:
             finally:
                 writer.close()
 
-    async def _verify_source(self, hosted: HostedReplica, walk: RowWalk | None) -> None:
-        """Verify the rows that were just copied, since a damaged copy must not replace the last snapshot.
+    async def _verify_source(self, hosted: HostedReplica, walk: RowWalk | None, chunks: ChunkCopier) -> None:
+        """Verify each row just after it was copied, since a damaged copy must not replace the last snapshot.
 
         The live store would not do, because a write may have replaced a damaged row since. Raises StoreError. Newly
         found damage is also reported for repair.
         """
+
+        async def copy_ahead(cost: int) -> None:
+            await self.pace.take(cost)
+            await chunks.advance(inf if walk is None else walk.rows + SLICE_ROWS)
+
         try:
             if hosted.allows(StorePurpose.VERIFY_SNAPSHOT):
                 with contextlib.suppress(StoreLocked):
-                    await require_whole(hosted.store, self._executor, self.pace.take, walk)
+                    await require_whole(hosted.store, self._executor, hosted.pages, copy_ahead, walk)
         except RowsDamaged as error:
             hosted.found_damage(error.__cause__ or error)
             raise
+        await chunks.advance()
         if not hosted.health.may_take_snapshots:
             raise RowsDamaged(hosted.health.reason)
 
@@ -298,7 +305,7 @@ class SnapshotCopier:
                 hosted.lock_if_keyless()
             with contextlib.suppress(StoreLocked):  # its chunks were checked, and the scrub checks its rows later
                 if verifies:
-                    await require_whole(store, self._executor, self.pace.take)
+                    await require_whole(store, self._executor, hosted.pages, self.pace.take)
             return Staged(restoration, store)
         except BaseException as error:  # including cancellation: a store left open cannot be recreated
             restoration.discard()
@@ -354,6 +361,7 @@ class SnapshotCopier:
             try:
                 entries = await self._reader.read(hosted.partition_id, machine.applied.position + 1, size)
                 if missing := [entry for entry in entries if entry.position <= applied]:
+                    await hosted.pages.fetch(store, partial(machine.rehearse, missing))
                     machine.apply(missing)
             except LogCorrupt as error:
                 self._damaged_segments.add(error)
@@ -407,14 +415,6 @@ def _replaying_machine(store: Store, live: PartitionMachine) -> PartitionMachine
     machine = PartitionMachine(store, parent=PartitionMachine(MemoryStore()))
     machine.before_write = keep_remembered_ids
     return machine
-
-
-def _copy_chunk(copy: StoreCopy, writer: SnapshotWriter) -> int:
-    """Copy the next chunk into the snapshot, and return its size: 0 at the end. Blocks."""
-    chunk = copy.read(CHUNK_BYTES)
-    if chunk:
-        writer.write(chunk)
-    return len(chunk)
 
 
 def _decode_chunk(reader: SnapshotReader, number: int, restoration: Restoration, sync_bytes: int) -> Callable[[], None]:

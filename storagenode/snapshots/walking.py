@@ -13,6 +13,7 @@ from typing import Final
 from trizone.cluster.runtime.executor import BlockingExecutor
 from trizone.storagenode.core.store_errors import DAMAGE, ReadInterrupted, is_system_call_error
 from trizone.storagenode.storage.integrity.verification import require_intact
+from trizone.storagenode.storage.paging.fetcher import PageFetcher
 from trizone.storagenode.storage.row_sums import RowWalk
 from trizone.storagenode.storage.store import Store, StoreError
 
@@ -29,21 +30,29 @@ class RowsDamaged(StoreError):  # noqa: N818
     """A store's rows are corrupt."""
 
 
-async def steps(store: Store, executor: BlockingExecutor, begun: RowWalk | None = None) -> AsyncIterator[RowWalk]:
+async def steps(
+    store: Store, executor: BlockingExecutor, pages: PageFetcher, begun: RowWalk | None = None
+) -> AsyncIterator[RowWalk]:
     """Walk the rows, yielding the walk after each slice until it is complete or void. Raises StoreBroken.
 
     A yielded walk is current only until the next `await`.
     """
     walk = begun or store.begin_walk()
     while not walk.whole and not walk.void:
-        await executor.run(store.walk_slice(walk, SLICE_ROWS))
+        walk.disk_reads += await pages.fetch(store, lambda probe: probe.expect_walk(walk, SLICE_ROWS))
+        if not walk.void:
+            await executor.run(store.walk_slice(walk, SLICE_ROWS))
         if not walk.void:
             walk.end()  # ends only this slice, by adding its result to the walk
         yield walk
 
 
 async def require_whole(
-    store: Store, executor: BlockingExecutor, pause: Callable[[int], Awaitable[None]], begun: RowWalk | None = None
+    store: Store,
+    executor: BlockingExecutor,
+    pages: PageFetcher,
+    pause: Callable[[int], Awaitable[None]],
+    begun: RowWalk | None = None,
 ) -> None:
     """Verify all rows of a store. Raises RowsDamaged, or another StoreError if the check could not finish.
 
@@ -52,7 +61,7 @@ async def require_whole(
     done = 0
     try:
         walk = begun or store.begin_walk()
-        async for _ in steps(store, executor, walk):
+        async for _ in steps(store, executor, pages, walk):
             if walk.whole:
                 require_intact(walk, store)
             work = walk.rows * COPIED_ROW_BYTES

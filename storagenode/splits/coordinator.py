@@ -140,7 +140,10 @@ class SplitCoordinator:
         hosted.applying.flush()
         search = CutSearch(hosted.store, hosted.keys, inside_collections=inside_collections)
         try:
-            while self._is_due(hosted, order):
+            while True:
+                await hosted.pages.fetch(hosted.store, search.expect_step)
+                if not self._is_due(hosted, order):
+                    break
                 if search.step():
                     return search.cut
                 await asyncio.sleep(SEARCH_PAUSE_SECONDS)

@@ -16,6 +16,7 @@ from typing import Final
 from trizone.cluster.key_range import KeyRange
 from trizone.dynamo import codec
 from trizone.dynamo.keys import HASH_SIZE, next_key
+from trizone.storagenode.storage.paging.probe import RowProbe
 from trizone.storagenode.storage.store import Store
 
 IMBALANCE_MAX: Final = 0.2
@@ -35,6 +36,10 @@ class CutSearch:
         self._passed = 0  # the bytes of the items read so far
         self._last = b""  # the key of the last item read; empty before the first
         self._between_items = self._between_collections = (float("inf"), b"")  # the best (imbalance, cut)
+
+    def expect_step(self, probe: RowProbe) -> None:
+        """Tell the probe which rows the next step will read."""
+        probe.expect_items(self._last, STEP_ROWS, 2 * STEP_BYTES)
 
     def step(self) -> bool:
         """Read some more items. Returns whether the search is over. Raises CorruptItem, StoreBroken."""

@@ -13,6 +13,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import AsyncIterator, Iterable, Sequence
 from contextlib import asynccontextmanager, suppress
+from functools import partial
 from typing import Final, NamedTuple
 
 from trizone.cluster.key_range import KeyRange
@@ -20,6 +21,8 @@ from trizone.cluster.runtime.executor import BlockingExecutor
 from trizone.cluster.runtime.pace import Pace, TimeShare
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.states import StorePurpose
+from trizone.storagenode.storage.paging.fetcher import FetchPurpose
+from trizone.storagenode.storage.paging.probe import Forecast
 from trizone.storagenode.storage.range_copy import STEP_BYTES, RangeCopy, Target
 from trizone.storagenode.storage.store import Restoration, Staged, StoreError, Stores, WriteBatch
 
@@ -67,6 +70,7 @@ class LiveCopy:
         self._first_size = hosted.store.applied().size
         self._unpaced_bytes = self._synced_bytes = 0
         self._use.machine.observers.append(self._mirror)
+        hosted.applying.mirrors.append(self._fetch_mirrored)
 
     @property
     def valid(self) -> bool:
@@ -80,8 +84,8 @@ class LiveCopy:
 
     async def advance(self) -> None:
         """Copy some rows, and wait for the rate limit and for clients. Raises StoreError."""
-        self.check()
         rows, share = self.rows, self._share
+        await self._fetch_step(partial(rows.expect_step, scaled=share.step_size))
         began = share.clock.boottime()
         cost = max(rows.step(share.step_size), share.step_size(STEP_COST_MIN))
         share.record(began, share.clock.boottime())
@@ -89,6 +93,7 @@ class LiveCopy:
         owed = GROWTH_FACTOR * (self._hosted.store.applied().size - self._first_size)
         for _ in range(STEPS_AT_ONCE - 1):
             if self._unpaced_bytes < owed:
+                await self._fetch_step(rows.expect_step)
                 self._unpaced_bytes += rows.step()
         sync_bytes = SYNC_BYTES if self._unpaced_bytes < owed else share.step_size(SYNC_BYTES)
         if rows.complete or rows.copied_bytes - self._synced_bytes >= sync_bytes:
@@ -100,10 +105,21 @@ class LiveCopy:
         else:
             await asyncio.sleep(max(self._pace.charge(cost), share.rest_s(share.clock.boottime())))
 
+    async def _fetch_step(self, forecast: Forecast) -> None:
+        await self._hosted.pages.fetch(self._hosted.store, forecast)
+        self.check()
+
+    async def _fetch_mirrored(self, batch: WriteBatch) -> None:
+        for side, each in enumerate(self.staged):
+            await self._hosted.pages.fetch(
+                each.store, partial(self.rows.expect_mirror, batch, side), FetchPurpose.APPLY
+            )
+
     def detach(self) -> None:
         """Stop following the replica's writes."""
         with suppress(ValueError):
             self._use.machine.observers.remove(self._mirror)
+            self._hosted.applying.mirrors.remove(self._fetch_mirrored)
 
     def finish(self, last: WriteBatch, side: int = 0) -> Staged:
         """Stop following the replica, and return the complete store of destination number `side`.

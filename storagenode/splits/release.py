@@ -91,4 +91,4 @@ async def _finish(parent: HostedReplica, copy: LiveCopy) -> Staged | None:
     """Mark the copy as released and return it. Return None if entries wait to be applied: the swap would lose them."""
     parent.applying.flush()
     copy.check()
-    return None if parent.applying.entries else copy.finish(release_batch(parent.store))
+    return None if parent.applying.entries or parent.applying.held else copy.finish(release_batch(parent.store))

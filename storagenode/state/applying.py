@@ -81,6 +81,17 @@ _AFTER_SEAL: Final = (
     stream_jumps.RecoveredCommand,
 )
 """The commands that a sealed partition still applies. They change only named rows and change rows."""
+_OF_ROWS: Final = (
+    commands.WriteCommand,
+    WritesCommand,
+    IndexWriteCommand,
+    RegionalCommand,
+    TombstonesCommand,
+    ExpiryCommand,
+    BlockCommand,
+    ReadCommand,
+)
+"""The commands that write or free rows anywhere in the store, besides those of transactions."""
 
 
 def last_delete(store: StoreRows) -> int:
@@ -150,6 +161,23 @@ class WriteBatchBuilder:
         elif self._is_global and entry.epoch != (self._last_entry or self.batch.applied).epoch:
             end_term(entry.position - 1, self._store, self.batch)
         self._last_entry = entry
+
+    def rehearse(self, entry: Entry) -> None:
+        """Add roughly the rows that an entry will write, although earlier entries may be missing.
+
+        The batch then serves only to fetch pages. A transaction's writes count at its prepare, which holds them.
+        """
+        if entry.kind != NORMAL:
+            return
+        command = commands.decode(decrypt_payload(entry.payload, self._store.keys))
+        if isinstance(command, PrepareCommand | PreparesCommand):
+            self.marks.prepare(command.marks)
+            attempts = {key: mark.attempt for key, mark in command.marks.items()}
+            self._finish_attempts(attempts, command.stamp, entry.position, commit=True)
+        elif isinstance(command, _OF_ROWS):
+            self._add_command(command, entry.position)
+        self.batch.passed_changes += 2 * len(self._changes)  # as many old changes may go as if these were added
+        self._changes.clear()
 
     def _add_command(self, command: commands.Command, position: int) -> int:
         """Add a command's effects. Return an operation id that the caller has yet to record, or 0."""

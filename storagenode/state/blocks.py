@@ -24,6 +24,8 @@ from trizone.storagenode.state.commands.blocks import BlockCommand, encode_block
 from trizone.storagenode.state.in_flight import InFlight
 from trizone.storagenode.state.items import Items
 from trizone.storagenode.state.writes.decisions import Answer, Propose
+from trizone.storagenode.storage import layout
+from trizone.storagenode.storage.paging.probe import RowProbe
 from trizone.storagenode.storage.store import StoreRows, WriteBatch
 
 RANGE_ROWS_PER_KEY, RANGE_ROWS_SPARE, RANGE_BYTES = 2, 16, 1 << 20
@@ -100,3 +102,11 @@ class BlockWrites:
 def save_fence(command: BlockCommand, batch: WriteBatch) -> None:
     """Add the fence of an entry to `batch`."""
     batch.meta[_FENCE % command.source] = _NUMBER.pack(command.fence)
+
+
+def expect_block(block: storage_pb2.Block, probe: RowProbe) -> None:
+    """Tell the probe which rows deciding a block reads. Most blocks have none in their range."""
+    with closing(probe.rehearsal.scan(block.first_key, next_key(block.last_key))) as found:
+        if next(found, None) is not None:
+            probe.expect_items(block.first_key, RANGE_ROWS_SPARE, RANGE_BYTES)
+            probe.expect_rows(layout.ITEM, [row[0] for row in decode_rows(block.rows)])

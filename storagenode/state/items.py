@@ -20,6 +20,7 @@ from trizone.cluster.wire import storage_pb2
 from trizone.dynamo import capacity, codec
 from trizone.dynamo.errors import ApiError, item_collection_too_large, transaction_conflict
 from trizone.dynamo.indexes import charged_size
+from trizone.dynamo.keys import HASH_SIZE
 from trizone.dynamo.regions import is_global
 from trizone.dynamo.table import Table
 from trizone.storagenode.core.store_errors import DAMAGE
@@ -33,6 +34,7 @@ from trizone.storagenode.state.writes.item_collections import ItemCollections
 from trizone.storagenode.state.writes.metering import CONDITION_FAILED, UNMETERED
 from trizone.storagenode.state.writes.results import Write
 from trizone.storagenode.storage import layout
+from trizone.storagenode.storage.paging.probe import RowProbe
 from trizone.storagenode.storage.store import StoreRows
 
 _MISSING = OldItem(None, 0)
@@ -67,6 +69,14 @@ class Items:
             return _MISSING if stored is None else OldItem(stored, codec.size_of(stored)), position
         stored = self._store.get(key)
         return _MISSING if stored is None else OldItem(stored, codec.opened(key, stored)[0]), 0
+
+    def expect(self, keys: Sequence[bytes], probe: RowProbe) -> None:
+        """Tell the probe which rows deciding writes to these items reads."""
+        probe.expect_rows(layout.ITEM, keys)
+        if self._keeps_tombstones:
+            probe.expect_rows(layout.TOMBSTONE, keys)
+        if self.local_indexes is not None:
+            probe.expect_rows(layout.COLLECTION, {key[:HASH_SIZE]: None for key in keys})
 
     def evaluate(self, operation: ItemWrite, brief: bool) -> Write:
         """Evaluate a client's write, and change nothing. `brief`: nobody asks for index units. Raises CorruptItem."""

@@ -30,7 +30,8 @@ from trizone.storagenode.state.writes.deduplication import Deduplication, IdRead
 from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.encrypted_rows import ReplicaKeys
 from trizone.storagenode.storage.memory_store import MemoryStore
-from trizone.storagenode.storage.store import Applied, Store, StoreBroken, WriteBatch
+from trizone.storagenode.storage.paging.probe import RowProbe
+from trizone.storagenode.storage.store import Applied, Store, StoreBroken, StoreRows, WriteBatch
 
 STEP_ENTRIES: Final = 256
 STEP_BYTES: Final = 512 << 10
@@ -107,9 +108,19 @@ class LockedMachine(PartitionMachine):
         self._locked_store.write(batch)
         self._total, self.deferred_seal = total, seal
 
+    def rehearse(self, entries: Sequence[Entry], probe: RowProbe) -> WriteBatch:  # noqa: ARG002
+        """Expect no rows, since deferred entries are appended to pages that were just written."""
+        return WriteBatch()
+
+    def expect_replay(self, probe: RowProbe) -> None:
+        """Tell the probe which rows `replay_some` will touch."""
+        entries = self._oldest(probe.rehearsal)
+        if self._replaying is not None:
+            self._replaying.rehearse(entries, probe)
+
     def replay_some(self) -> bool:
         """Apply the oldest deferred entries. Returns whether none is left. Raises StoreError, also StoreLocked."""
-        if entries := self._oldest():
+        if entries := self._oldest(self._locked_store):
             self.applying_at = entries[0].position
             if self._replaying is None:
                 # An ordinary machine replays them. Its ids are shared, so this one learns those of replayed writes.
@@ -135,10 +146,10 @@ class LockedMachine(PartitionMachine):
         self.lineage = load_lineage(self._locked_store)
         self.split = None if self.lineage.seal is None else self.lineage.seal.split
 
-    def _oldest(self) -> list[Entry]:
+    def _oldest(self, store: StoreRows) -> list[Entry]:
         entries: list[Entry] = []
         size = 0
-        with closing(self._locked_store.rows(*_ALL_DEFERRED)) as rows:
+        with closing(store.rows(*_ALL_DEFERRED)) as rows:
             for key, value in rows:
                 data = layout.unchecked(value)
                 epoch, kind, _, _ = _HEAD.unpack_from(data)

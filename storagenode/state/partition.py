@@ -49,6 +49,7 @@ from trizone.storagenode.state.writes.evaluation import (
 from trizone.storagenode.state.writes.item_collections import ITEM_COLLECTION_BYTES_MAX
 from trizone.storagenode.state.writes.pipeline import WriteRun
 from trizone.storagenode.storage import layout
+from trizone.storagenode.storage.paging.probe import RowProbe
 from trizone.storagenode.storage.store import SCHEMA, Applied, StoreRows, WriteBatch
 
 __all__ = ["Answer", "Decision", "PartitionMachine", "Propose", "Repeat"]
@@ -187,9 +188,23 @@ class PartitionMachine:
             self.applying_at = run[0].position
             self._apply(run)
 
-    def _apply(self, entries: Sequence[Entry]) -> None:
-        builder = WriteBatchBuilder(
-            self._store,
+    def rehearse(self, entries: Sequence[Entry], probe: RowProbe) -> WriteBatch:
+        """Tell the probe which rows these entries will touch, and return roughly their batch. It changes nothing."""
+        builder = self._new_builder(probe.rehearsal)
+        batch = builder.batch
+        try:
+            for entry in entries:
+                builder.rehearse(entry)
+        finally:
+            batch.forget_operation_ids_before = self.deduplication.applied.first_position
+            if builder.readers or self._may_have_changes:
+                batch.forget_changes_to = builder.readers.passed if builder.readers else batch.applied.position
+            probe.expect_batch(batch)
+        return batch
+
+    def _new_builder(self, rows: StoreRows) -> WriteBatchBuilder:
+        return WriteBatchBuilder(
+            rows,
             self._applied_local,
             self.items.marks,
             self.readers,
@@ -198,6 +213,9 @@ class PartitionMachine:
             self.lineage,
             self.items.clock.history,
         )
+
+    def _apply(self, entries: Sequence[Entry]) -> None:
+        builder = self._new_builder(self._store)
         before = builder.batch.applied.position
         assert entries[0].position == before + 1, "an entry is skipped or applied twice"
         assert entries[-1].position == before + len(entries), "an entry is skipped or applied twice"

@@ -12,6 +12,7 @@ from __future__ import annotations
 import sys
 from contextlib import closing
 from dataclasses import dataclass, field
+from itertools import islice
 
 import orjson
 
@@ -29,11 +30,15 @@ from trizone.dynamo.table import Table
 from trizone.dynamo.values import AttributeValue, dump, load
 from trizone.storagenode.state.stale_reads import RowHistory
 from trizone.storagenode.storage import layout
+from trizone.storagenode.storage.paging.lookups import RowRange
+from trizone.storagenode.storage.paging.probe import RowProbe
 from trizone.storagenode.storage.store import StoreRows
 
 SLICE_ROWS = 64
 SLICE_BYTES = 64 * 1024
 """Row and byte limits of a slice: about 0.3 ms without a filter. Counting instead of timing keeps runs repeatable."""
+STORED_SLICE_BYTES = 4 * SLICE_BYTES
+"""What a slice may take in the store, where items are JSON."""
 
 
 @dataclass(slots=True)
@@ -182,6 +187,20 @@ def run_slice(store: StoreRows | RowHistory, request: storage_pb2.Query, page: P
     page.size += slice_size
     page.last_key, page.last_body = last_key, last_body
     return finished
+
+
+def expect_slice(request: storage_pb2.Query, page: PartitionPage, schema: Table, probe: RowProbe) -> None:
+    """Tell the probe which rows the next slice will read."""
+    start, end = _remaining_range(request, page)
+    rows_left = request.limit - page.scanned_count if request.limit else sys.maxsize
+    rows = min(rows_left, SLICE_ROWS)
+    if not request.fetch:
+        low, high = layout.row_range(start, end, request.index)
+        probe.expect_range(RowRange(low, high, rows, STORED_SLICE_BYTES, request.reverse, rows_left > rows))
+        return
+    with closing(probe.rehearsal.scan(start, end, reverse=request.reverse, index=request.index)) as found:
+        entries = [load(codec.body_of(stored)) for _, stored in islice(found, min(rows, SLICE_BYTES // READ_UNIT_SIZE))]
+    probe.expect_rows(layout.ITEM, [row_key(schema.keys, schema.attribute_types, entry) for entry in entries])
 
 
 def _remaining_range(request: storage_pb2.Query, page: PartitionPage) -> tuple[bytes, bytes]:

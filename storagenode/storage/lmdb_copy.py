@@ -26,7 +26,7 @@ import msgspec
 
 from trizone.storagenode.storage.integrity.verified_reads import Row, Transaction
 from trizone.storagenode.storage.piped import Piped
-from trizone.storagenode.storage.store import Applied, ReadInterrupted, StoreBroken, StoreError
+from trizone.storagenode.storage.store import Applied, CopyProgress, ReadInterrupted, StoreBroken, StoreError
 
 if sys.version_info >= (3, 14):
     from compression import zstd
@@ -45,7 +45,7 @@ _BINARY: Final = b'{"B'
 _decode_block: Final = msgspec.msgpack.Decoder(list[Row]).decode
 
 
-def write_packed(reading: Transaction, descriptor: int) -> int:
+def write_packed(reading: Transaction, progress: CopyProgress, descriptor: int) -> int:
     """Write all rows of a transaction in the packed form, and return their bytes before compression.
 
     Raises StoreBroken if they are out of order, and OSError.
@@ -53,6 +53,7 @@ def write_packed(reading: Transaction, descriptor: int) -> int:
     cursor, last, row_bytes = reading.cursor(), b"", 0
     compressor = zstd.ZstdCompressor(1)
     with open(descriptor, "wb", buffering=BUFFER_BYTES, closefd=False) as out:
+        progress.add_block(len(PACKED_MAGIC), 0, last)
         out.write(PACKED_MAGIC)
         rows = iter(cursor)
         while block := list(islice(rows, BLOCK_ROWS)):
@@ -64,6 +65,7 @@ def write_packed(reading: Transaction, descriptor: int) -> int:
             if _BINARY in block[0][1]:  # the first row's value serves as a sample of the block
                 frame = compressor.compress(data, compressor.FLUSH_FRAME)
                 data = min(data, frame.ljust(size // 2 + 1, b"\0"), key=len)
+            progress.add_block(_SIZES.size + len(data), len(block), last)
             out.write(_SIZES.pack(len(data), size))
             out.write(data)
         out.write(_SIZES.pack(0, 0))
@@ -116,11 +118,13 @@ class LmdbCopy:
     def __init__(
         self,
         applied: Applied,
+        progress: CopyProgress,
         write: Callable[[int], int | None],
         finished: Callable[[], object],
         translate: Callable[[Exception], Exception],
     ) -> None:
         self.applied = applied
+        self.progress = progress
         self.closed = False
         self._reason = "it was closed"
         self._translate = translate
@@ -134,13 +138,15 @@ class LmdbCopy:
     def read(self, size: int) -> bytes:
         """The next `size` bytes, fewer only at the end."""
         try:
-            return self._piped.read(size)
+            data = self._piped.read(size)
         except ValueError as error:  # the pipe was closed
             raise ReadInterrupted(f"the copy ended early because {self._reason}") from error
         except (OSError, StoreError):
             raise
         except Exception as error:
             raise self._translate(error) from error
+        self.progress.take(len(data))
+        return data
 
     def close(self) -> None:
         """End it, and with it its read transaction."""

@@ -95,6 +95,7 @@ class LmdbStore:
             if later_on is None
             else MemoryEnvironment(later_on, path)
         )
+        self.pages = self._environment.pages
         self._syncs = syncs
         self._disk = (disk or later_on) if syncs else None
         self.checkpoints: Checkpoints | None = None
@@ -336,6 +337,7 @@ class LmdbStore:
         """Return the LMDB environment, after moving a store that is still in memory to the disk."""
         if isinstance(self._environment, MemoryEnvironment):
             self._environment = self._environment.to_disk(FIRST_MAP_BYTES)
+            self.pages = self._environment.pages
             self._keep_checkpoints(self._environment.path)
         return self._environment
 
@@ -362,7 +364,7 @@ class LmdbStore:
         self._end_walk()
         self._environment, other._environment = other._environment, self._environment
         self._applied, self._sum, other._sum = other._applied, other._sum, self._sum
-        self.encrypted = other.encrypted
+        self.encrypted, self.pages = other.encrypted, other.pages
         self._on_disk().renamed(file)
         if self._disk is not None:  # the caller has revoked the checkpoint, so no `resume` is needed, which could fail
             self.checkpoints = self._on_disk().keep_checkpoints(self._disk, file.rpartition("/")[0])

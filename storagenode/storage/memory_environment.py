@@ -18,6 +18,7 @@ from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.checkpoints.pages import DATA_FILE
 from trizone.storagenode.storage.integrity.verified_reads import Verify
 from trizone.storagenode.storage.lmdb_environment import Environment
+from trizone.storagenode.storage.paging.lookups import IN_MEMORY
 from trizone.storagenode.storage.store import Space
 
 BYTES_MAX: Final = 64 << 10
@@ -121,6 +122,8 @@ class _Rows:
 
 class MemoryEnvironment:
     """Stands in for the `Environment` in the folder `path`, which it does not create before `to_disk`."""
+
+    pages = IN_MEMORY
 
     def __init__(self, disk: Disk, path: str) -> None:
         self.path = path

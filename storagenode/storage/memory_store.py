@@ -19,8 +19,17 @@ from trizone.dynamo import codec
 from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.checkpoints.keeping import Checkpoints
 from trizone.storagenode.storage.encrypted_rows import ItemPage, ReplicaKeys
+from trizone.storagenode.storage.paging.lookups import IN_MEMORY
 from trizone.storagenode.storage.row_sums import ALL, Moved, RowSum, RowWalk, is_summed, load_sum, row_hash
-from trizone.storagenode.storage.store import Applied, OperationIdRow, Space, StoreBroken, StoreError, WriteBatch
+from trizone.storagenode.storage.store import (
+    Applied,
+    CopyProgress,
+    OperationIdRow,
+    Space,
+    StoreBroken,
+    StoreError,
+    WriteBatch,
+)
 
 _ROW: Final = struct.Struct("<II")
 
@@ -29,6 +38,7 @@ class MemoryStore:
     """A sorted map. It survives `close`, as an environment's pages survive a killed process."""
 
     checkpoints: Checkpoints | None = None
+    pages = IN_MEMORY
 
     def __init__(self) -> None:
         self._rows: dict[bytes, bytes] = {}
@@ -231,6 +241,7 @@ class MemoryCopy:
 
     def __init__(self, rows: list[tuple[bytes, bytes]], applied: Applied) -> None:
         self.applied = applied
+        self.progress = CopyProgress()
         self._data = b"".join(_ROW.pack(len(key), len(value)) + key + value for key, value in rows)
         self._offset = 0
         self._closed = False

@@ -17,6 +17,8 @@ from trizone.cluster.key_range import KeyRange
 from trizone.dynamo import codec
 from trizone.storagenode.core.store_errors import DAMAGE, StoreError
 from trizone.storagenode.storage import layout
+from trizone.storagenode.storage.paging.lookups import RowAccess, RowRange
+from trizone.storagenode.storage.paging.probe import RowProbe
 from trizone.storagenode.storage.row_sums import MODULUS, is_summed, row_hash, verify_row
 from trizone.storagenode.storage.store import Applied, IndexCount, Store, WriteBatch
 
@@ -77,6 +79,22 @@ class RangeCopy:
         self._cursor = cursor
         self.copied_bytes += size
         return size
+
+    def expect_step(self, probe: RowProbe, scaled: Callable[[int], int] = lambda bound: bound) -> None:
+        """Tell a probe of the source which rows the next step will read, also if it gets to further kinds."""
+        rows, size = scaled(STEP_ROWS) + 1, scaled(STEP_BYTES)
+        for kind in sorted(kind for kind in self._kinds if kind >= self._cursor[:1]):
+            probe.expect_range(RowRange(max(kind, self._cursor), layout.prefix_end(kind), rows, size))
+            if kind == self._cursor[:1] and self._cursor != _FIRST:
+                rows = 1  # most steps end within their first kind
+
+    def expect_mirror(self, batch: WriteBatch, side: int, probe: RowProbe) -> None:
+        """Tell a probe of the target with this number which of its rows a write of the source will change."""
+        keys = self._targets[side].keys
+        for key, value in layout.rows(batch):
+            at = layout.ROW_KEY_OFFSETS.get(key[:1])
+            if key < self._cursor and (at is None or keys.low <= key[at:] < keys.high):
+                probe.expect_rows(key[:1], [key[1:]], RowAccess.DELETE if value is None else RowAccess.READ)
 
     def mirror(self, batch: WriteBatch) -> None:
         """Repeat a write of the source. Raises a target's StoreError, after which the copy is useless."""

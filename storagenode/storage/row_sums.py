@@ -125,6 +125,8 @@ class RowWalk:
     """The store was replaced or closed: the walk is of no use."""
     frozen: FrozenRows | None = None
     """If set, the walk checks these rows, and ignores later writes."""
+    disk_reads: int = 0
+    """The reads that have fetched its pages."""
     _sum: int = 0
     _through: bytes = b""
     """The last key of the slices that have ended."""

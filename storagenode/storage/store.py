@@ -10,12 +10,14 @@ power cut. An *operation id* identifies a write across retries. An *envelope* is
 
 from __future__ import annotations
 
+from collections import deque
 from collections.abc import Callable, Generator
 from typing import Final, NamedTuple, Protocol
 
 from trizone.storagenode.core.store_errors import ReadInterrupted, StoreBroken, StoreError, StoreFull
 from trizone.storagenode.storage.checkpoints.keeping import Checkpoints
 from trizone.storagenode.storage.encrypted_rows import ItemPage, ReplicaKeys
+from trizone.storagenode.storage.paging.lookups import StorePages
 from trizone.storagenode.storage.row_sums import RowWalk
 from trizone.storagenode.storage.write_batch import EMPTY, SCHEMA, Applied, IndexCount, OperationIdRow, WriteBatch
 
@@ -23,6 +25,7 @@ __all__ = [
     "EMPTY",
     "SCHEMA",
     "Applied",
+    "CopyProgress",
     "IndexCount",
     "OperationIdRow",
     "ReadInterrupted",
@@ -50,8 +53,35 @@ class Space(NamedTuple):
     """The bytes that hold rows. The rest is free for reuse."""
 
 
+class CopyProgress:
+    """How far a packed copy has got. Its own thread runs ahead of its reader. A copy of pages does not advance it."""
+
+    def __init__(self) -> None:
+        self.last_key = b""
+        """The last whole key that the copy's thread has read from the store."""
+        self.rows = 0
+        """The rows that the copy's reader has taken."""
+        self._blocks: deque[tuple[int, int]] = deque()
+        self._taken_bytes = 0  # of the blocks that are still listed
+
+    def add_block(self, size: int, rows: int, last_key: bytes) -> None:
+        """Record the next `size` bytes of the copy, before they are written."""
+        self._blocks.append((size, rows))
+        self.last_key = last_key
+
+    def take(self, size: int) -> None:
+        """Record that the reader has taken so many more bytes."""
+        self._taken_bytes += size
+        while self._blocks and self._blocks[0][0] <= self._taken_bytes:
+            block_bytes, rows = self._blocks.popleft()
+            self._taken_bytes -= block_bytes
+            self.rows += rows
+
+
 class StoreCopy(Protocol):
     """A compact copy of a store as it was at one moment, in the store's own form. Reads and writes go on meanwhile."""
+
+    progress: CopyProgress
 
     @property
     def applied(self) -> Applied:
@@ -151,6 +181,8 @@ class Store(StoreRows, Protocol):
     """
     encrypted: bool
     """Whether its files hold items only in envelopes. Callers always see plain rows."""
+    pages: StorePages
+    """Tells which pages of its present file are not in memory."""
     checkpoints: Checkpoints | None
     """The checkpoints of its present file; None in memory, before it is installed, and if it never syncs."""
 

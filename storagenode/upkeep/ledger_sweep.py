@@ -14,7 +14,7 @@ import asyncio
 import logging
 from collections.abc import Callable
 from contextlib import closing
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from hashlib import blake2b
 from itertools import compress, islice
 
@@ -28,9 +28,13 @@ from trizone.dynamo.keys import next_key
 from trizone.storagenode.core.store_errors import DAMAGE
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.state.clock_history import ClockHistory
+from trizone.storagenode.storage.paging.fetcher import PageLatch
+from trizone.storagenode.storage.paging.probe import RowProbe
 
 SLICE_ROWS = 256
 """Ledger rows scanned per sweep."""
+ROW_BYTES = 16 << 10
+"""The size of a row with a hundred items."""
 BACKLOG_ROWS = SLICE_ROWS // 4
 """A slice with this many expired rows is followed immediately, so deletion keeps up with any transaction rate."""
 WALK_SECONDS = 2.0
@@ -45,6 +49,10 @@ class _Walk:
 
     start: bytes = b""
     not_before: float = 0.0
+    latch: PageLatch = field(default_factory=PageLatch)
+
+    def expect_slice(self, probe: RowProbe) -> None:
+        probe.expect_items(self.start, SLICE_ROWS, SLICE_ROWS * ROW_BYTES)
 
 
 class LedgerSweep:
@@ -63,6 +71,8 @@ class LedgerSweep:
         now = self._clock.boottime()
         if now < walk.not_before or not may_delete_by_age(self._clock):
             return []
+        if not walk.latch.opens(hosted.pages, hosted.store, walk.expect_slice, lambda: None):
+            return []  # the next sweep goes on
         try:
             with closing(hosted.store.scan(walk.start, b"")) as found:
                 rows = list(islice(found, SLICE_ROWS))
@@ -82,7 +92,8 @@ class LedgerSweep:
     async def delete(self, hosted: HostedReplica, rows: list[Row]) -> None:
         """Delete these expired rows, and those of the next slices while there is a backlog."""
         while await self._delete_slice(rows) >= BACKLOG_ROWS and hosted.owns_keys:
-            rows = self.next_expired(hosted)
+            await hosted.pages.fetch(hosted.store, self.walks.get(hosted.partition_id, _Walk()).expect_slice)
+            rows = self.next_expired(hosted) if hosted.owns_keys else []
 
     async def _delete_slice(self, rows: list[Row]) -> int:
         """Delete the rows whose marks are gone, and return the number of deletes that were answered.

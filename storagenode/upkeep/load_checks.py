@@ -19,7 +19,7 @@ from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.incidents import ReplicaWork
 from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.replicas.states import StorePurpose
-from trizone.storagenode.storage.integrity.verification import STEP_ROWS, Verification
+from trizone.storagenode.storage.integrity.verification import STEP_ROWS, Verification, expect_step
 
 APPLY_POLLS, APPLY_POLL_INTERVAL_S = 200, 0.01
 """A replica that is cut off or out of space cannot apply its log. After this time, the rows that it has are checked."""
@@ -60,8 +60,13 @@ class LoadChecks:
         steps = JobSteps(self._share)
         try:
             verification = Verification(hosted.store)
-            while hosted.allows(StorePurpose.CHECK):
-                if verification.step(self._share.step_size(STEP_ROWS)):
+            while True:
+                rows = self._share.step_size(STEP_ROWS)
+                if await hosted.pages.fetch(hosted.store, partial(expect_step, verification, rows)):
+                    steps.begin()
+                if not hosted.allows(StorePurpose.CHECK):
+                    return
+                if verification.step(rows):
                     self.verified += 1
                     return
                 await steps.rest()

@@ -26,6 +26,7 @@ from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.replicas.states import ReplicaState, StorePurpose
 from trizone.storagenode.snapshots.installer import Installer
 from trizone.storagenode.state.locked import LockedMachine
+from trizone.storagenode.storage.paging.fetcher import PageLatch
 from trizone.storagenode.upkeep.halts import Halts
 
 CHECK_SECONDS: Final = 0.25
@@ -54,7 +55,7 @@ class Locking:
         self._settings = parts.settings
         self._woken = asyncio.Event()
         self._ask_at: dict[HostedReplica, float] = {}  # when each locked leader next tries to hand over
-        self._turns: dict[HostedReplica, None] = {}  # the locked replicas, from the one that has waited longest
+        self._turns: dict[HostedReplica, PageLatch] = {}  # the locked replicas, from the one that has waited longest
         self._broken: set[HostedReplica] = set()  # whose replay has failed since they last served
         self._is_fetching = False
         self._deferred: dict[HostedReplica, int] = {}  # bytes, when they were last counted
@@ -104,7 +105,7 @@ class Locking:
         """Take a step for each locked replica. Returns the seconds until the next look."""
         locked = [each for each in self._turns if ReplicaState.LOCKED in each.states]
         locked += [each for each in self._replicas if each.locked and each not in self._turns]
-        self._turns = dict.fromkeys(locked)
+        self._turns = {each: self._turns.get(each) or PageLatch() for each in locked}
         self._ask_at = {each: self._ask_at[each] for each in locked if each in self._ask_at}
         self._left_by_fetch = {each: self._left_by_fetch[each] for each in locked if each in self._left_by_fetch}
         self._broken.intersection_update(locked)
@@ -127,7 +128,9 @@ class Locking:
         """Replay some deferred entries, and unlock after the last. Return the seconds until the next step is due."""
         machine, replica = hosted.partition, hosted.replica
         assert isinstance(machine, LockedMachine)
-        self._turns[hosted] = self._turns.pop(hosted)  # move it to the end of the line
+        latch = self._turns[hosted] = self._turns.pop(hosted)  # move it to the end of the line
+        if not latch.opens(hosted.pages, hosted.store, machine.expect_replay, lambda: None):
+            return STEP_SECONDS
         try:
             hosted.applying.flush()
             if hosted.partition is not machine or not machine.replay_some():

@@ -294,7 +294,7 @@ class Repairs:
         """
         try:
             if not (hosted.health.hides_rows or hosted.dropped):
-                await require_whole(hosted.store, self._executor, self._copier.pace.take)
+                await require_whole(hosted.store, self._executor, hosted.pages, self._copier.pace.take)
         except RowsDamaged as error:
             hosted.found_damage(error.__cause__ or error)
         except StoreError:

@@ -38,6 +38,8 @@ FULL_COMPARE_ROUNDS: Final = 60
 """Once in this many rounds, partitions are compared even if they are unchanged since they last agreed."""
 LOG_BYTES: Final = 1 << 20
 """Log bytes verified per slice."""
+DISK_READ_BYTES: Final = 12 << 10
+"""What a read from the disk counts for, besides its rows. Scattered pages use up a volume's IOPS, not its bytes."""
 UNDECIDED_ROUNDS: Final = 3
 """Consecutive undecided rounds before a mismatch is reported. A briefly lagging replica may yet break the tie."""
 CALL_TIMEOUT_S: Final = 5.0
@@ -135,7 +137,7 @@ class Scrub:
             return
         rows_counted, work = 0, 0
         try:
-            async for walk in steps(hosted.store, self._executor):
+            async for walk in steps(hosted.store, self._executor, hosted.pages):
                 if walk.void or not hosted.allows(StorePurpose.CHECK):
                     return
                 self.rows_checked += walk.rows - rows_counted
@@ -144,7 +146,7 @@ class Scrub:
                     self.replicas_checked += 1
                     self.damaged_rows += walk.damaged_rows
                     require_intact(walk, hosted.store)
-                work_before, work = work, walk.size + walk.rows * ROW_BYTES
+                work_before, work = work, walk.size + walk.rows * ROW_BYTES + walk.disk_reads * DISK_READ_BYTES
                 await self._pace.take(work - work_before)
         except StoreLocked:
             return

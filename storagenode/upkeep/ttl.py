@@ -13,6 +13,7 @@ that the replica is a serving leader that no split is closing. Both can change a
 from __future__ import annotations
 
 import asyncio
+from functools import partial
 from typing import Final
 
 from trizone.cluster.runtime.clock import Clock, may_delete_by_age
@@ -23,7 +24,8 @@ from trizone.storagenode.replicas.directory import ReplicaDirectory
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.incidents import ReplicaWork
 from trizone.storagenode.state.expiry import row_keys
-from trizone.storagenode.storage.integrity.verification import Verification
+from trizone.storagenode.storage.integrity.verification import STEP_ROWS, Verification, expect_step
+from trizone.storagenode.storage.paging.probe import RowProbe
 from trizone.storagenode.upkeep.expiry_guard import ExpiryGuard
 
 BATCH_ROWS: Final = 100
@@ -77,6 +79,7 @@ class TimeToLive:
     async def _backfill_index(self, hosted: HostedReplica) -> None:
         """Propose up to `STEPS_MAX` steps of the expiry index's backfill, and wait for each to be applied."""
         for _ in range(STEPS_MAX):
+            await hosted.pages.fetch(hosted.store, partial(self._expect_backfill, hosted))
             expiry = hosted.partition.expiry
             if expiry is None or expiry.is_whole or not hosted.owns_keys:
                 return
@@ -87,6 +90,16 @@ class TimeToLive:
             while hosted.owns_keys and hosted.partition.applied.position < position:
                 await asyncio.sleep(STEP_POLL_INTERVAL_S)
                 hosted.applying.flush()
+
+    def _expect_backfill(self, hosted: HostedReplica, probe: RowProbe) -> None:
+        if (expiry := hosted.partition.expiry) is None or expiry.is_whole:
+            return
+        term, verification = self._verifications.get(hosted.partition_id, (None, None))
+        if term != (hosted.replica.epoch, expiry.generation):
+            expect_step(None, STEP_ROWS, probe)
+        elif verification is not None:
+            expect_step(verification, STEP_ROWS, probe)
+        expiry.next_step(probe.rehearsal)
 
     def _is_verified(self, hosted: HostedReplica, generation: int) -> bool:
         """Take one step in verifying the store, and return whether it has passed.
@@ -107,6 +120,7 @@ class TimeToLive:
         now, after = int(self._clock.wall()), b""
         spared_before = self._spared.pop(hosted.partition_id, set())
         for _ in range(0, SWEEP_ROWS_MAX, BATCH_ROWS):
+            await hosted.pages.fetch(hosted.store, partial(_expect_due, hosted, now, after))
             expiry = hosted.partition.expiry
             if expiry is None or not hosted.owns_keys:
                 return expiry is None
@@ -129,6 +143,12 @@ class TimeToLive:
         if stored is None:
             return False
         return self._clock.wall() - stamp_milliseconds(header_of(stored).stamp) / 1000 < self._interval
+
+
+def _expect_due(hosted: HostedReplica, now: int, after: bytes, probe: RowProbe) -> None:
+    """Tell the probe which items the next batch will delete."""
+    if (expiry := hosted.partition.expiry) is not None:
+        hosted.partition.items.expect(row_keys(expiry.due(probe.rehearsal, now, after, BATCH_ROWS)), probe)
 
 
 def _pauses_after_error(hosted: HostedReplica) -> bool:

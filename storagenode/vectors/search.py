@@ -13,6 +13,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from contextlib import closing
 from functools import partial
+from itertools import islice
 from math import inf
 from typing import Final, NamedTuple
 
@@ -21,6 +22,9 @@ from trizone.cluster.wire import storage_pb2
 from trizone.dynamo import codec
 from trizone.dynamo.table import VectorSpace
 from trizone.storagenode.state.stale_reads import RowHistory
+from trizone.storagenode.storage import layout
+from trizone.storagenode.storage.paging.lookups import RowRange
+from trizone.storagenode.storage.paging.probe import RowProbe
 from trizone.storagenode.storage.store import StoreRows
 from trizone.storagenode.vectors.blocks import BlockView, VectorBlock
 from trizone.storagenode.vectors.cache import ReplicaBlocks, RowsBefore
@@ -61,6 +65,7 @@ class VectorSearch:
         self._wanted = WantedRows(search.vector, space.distance, query.limit, dict(search.filters), after)
         self._position, self._end = query.start or keys.low, query.end or keys.high
         self._space = space
+        self._limit = query.limit
         self._blocks = blocks
         self._began = blocks.cache.boottime()
         self._budget = 0  # the bytes that the current step may still read
@@ -86,6 +91,22 @@ class VectorSearch:
         self._position = before.high = ready[-1].high
         self._blocks.watching.append(before)
         return SearchRound(views, self._wanted, self.ranking.worst, before)
+
+    def expect_round(self, probe: RowProbe) -> None:
+        """Tell the probe which rows `next_round` will load: those of the first block that lacks some."""
+        blocks, at, rows = self._blocks, self._position, STEP_BYTES // ROW_BYTES_MIN
+        while at < self._end and (block := blocks.at(at)) is not None:
+            if block.stale:
+                probe.expect_rows(layout.ITEM, islice(block.stale, rows))
+                return
+            at = block.high
+        if at < self._end:
+            probe.expect_range(RowRange(*layout.row_range(at, self._end), rows + 1, 2 * STEP_BYTES))
+
+    def expect_results(self, parts: Sequence[Sequence[Rank]], probe: RowProbe) -> None:
+        """Tell the probe which rows `take` will read."""
+        best = sorted(rank for part in parts for rank in part)[: self._limit]
+        probe.expect_rows(layout.ITEM, [key for _, key in best])
 
     def take(self, round_: SearchRound, parts: Sequence[Sequence[Rank]]) -> None:
         """Add the results of a round's parts."""

@@ -30,6 +30,8 @@ from trizone.storagenode.state.commands.indexes import encode_touch
 from trizone.storagenode.state.commands.regions import Tombstone
 from trizone.storagenode.state.region_roll_call import RegionRollCall
 from trizone.storagenode.storage import layout
+from trizone.storagenode.storage.paging.lookups import RowRange
+from trizone.storagenode.storage.paging.probe import RowProbe
 from trizone.storagenode.storage.store import StoreRows
 
 SLICE_ITEMS: Final = 128
@@ -171,6 +173,14 @@ def state_of(store: StoreRows, readers: ChangeReaders, number: int, taken: int =
     return reply
 
 
+def expect_state(readers: ChangeReaders, number: int, taken: int, probe: RowProbe) -> None:
+    """Tell the probe which rows `state_of` will read."""
+    _has_tombstones(probe.rehearsal)
+    if (position := readers.positions.get(region_reader(number))) is not None:
+        low, high = layout.change_key(max(taken, position) + 1), layout.prefix_end(layout.CHANGE)
+        probe.expect_range(RowRange(low, high, LOOK_ROWS + 1, 32 * SLICE_BYTES))
+
+
 def _has_tombstones(store: StoreRows) -> bool:
     with closing(store.rows(layout.TOMBSTONE, layout.prefix_end(layout.TOMBSTONE))) as rows:
         return next(rows, None) is not None
@@ -259,6 +269,14 @@ def range_of(
             reply.rows.append(row)
             size += len(stored)
     return reply
+
+
+def expect_compared(request: storage_pb2.Digest | storage_pb2.ReadRange, probe: RowProbe) -> None:
+    """Tell the probe which rows `digest_of` or `range_of` will read."""
+    if isinstance(request, storage_pb2.Digest):
+        probe.expect_range(RowRange(*_bounds(request), DIGEST_ITEMS + 1, 32 * SLICE_BYTES))
+    else:
+        probe.expect_range(RowRange(*_bounds(request), SLICE_ITEMS + 1, 2 * SLICE_BYTES))
 
 
 def _bounds(request: storage_pb2.Digest | storage_pb2.ReadRange) -> tuple[bytes, bytes]:

@@ -11,6 +11,8 @@ from typing import Final, NamedTuple
 
 from trizone.dynamo.change import ChangeRow, Touch, decode_change
 from trizone.storagenode.storage import layout
+from trizone.storagenode.storage.paging.lookups import RowRange
+from trizone.storagenode.storage.paging.probe import RowProbe
 from trizone.storagenode.storage.store import StoreRows
 
 SLICE_ITEMS: Final = 128
@@ -48,3 +50,9 @@ def has_change(store: StoreRows, after: int, to: int) -> bool:
     """Whether there is a change row above one position and up to another."""
     with closing(store.rows(layout.change_key(after + 1), layout.change_key(to + 1))) as rows:
         return next(rows, None) is not None
+
+
+def expect_changes(after: int, probe: RowProbe) -> None:
+    """Tell the probe which rows `read_changes` will read."""
+    low, high = layout.change_key(after + 1), layout.prefix_end(layout.CHANGE)
+    probe.expect_range(RowRange(low, high, SLICE_ITEMS + 1, SLICE_BYTES))

@@ -31,6 +31,8 @@ from trizone.storagenode.state.changes.stream_ranges import StreamRange, StreamR
 from trizone.storagenode.state.changes.stream_shards import find_shard, newest_shard, shards_from
 from trizone.storagenode.state.clock_history import load_history
 from trizone.storagenode.storage import layout
+from trizone.storagenode.storage.paging.lookups import RowRange
+from trizone.storagenode.storage.paging.probe import RowProbe
 from trizone.storagenode.storage.store import StoreRows
 
 SLICE_ROWS: Final = 64
@@ -117,6 +119,12 @@ def read_slice(
             return False
     reply.next_position, reply.next_number = high, 0
     return True
+
+
+def expect_slice(request: storage_pb2.ReadStream, reply: storage_pb2.StreamReply, probe: RowProbe) -> None:
+    """Tell the probe which change rows `read_slice` will read. Each has both images, and a record may have one."""
+    low, high = layout.change_key(reply.next_position, reply.next_number), layout.prefix_end(layout.CHANGE)
+    probe.expect_range(RowRange(low, high, min(request.limit, SLICE_ROWS) + 1, 4 * request.max_bytes))
 
 
 def place_of_time(store: StoreRows, low: int, high: int, time_ms: int, now_ms: int) -> int:

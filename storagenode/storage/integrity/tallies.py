@@ -69,7 +69,7 @@ class TallyChanges:
     def move(self, key: bytes, before: bytes | None, after: bytes | None) -> None:
         """Count the change of a tallied row's stored value. None stands for no row."""
         if not self._start <= key < self._end:
-            self._start, self._end = _group(key)
+            self._start, self._end = group_of(key)
         covered = None if key[0] == _NAMED else _CHECKSUM_BYTES
         if after is not None:
             self.by_group[self._start] += _ONE_ROW + crc32(key + after[:covered])
@@ -116,22 +116,22 @@ def tally_again(writing: Transaction, position: int) -> None:
 
 def require_group(reading: Transaction, key: bytes) -> None:
     """Raise StoreBroken unless the group of this key is complete."""
-    _require(reading, *_group(key))
+    _require(reading, *group_of(key))
 
 
 def complete_rows(
     reading: Transaction, rows: Generator[Row, None, None], low: bytes, high: bytes
 ) -> Generator[Row, None, None]:
     """Pass on the rows of a range, each once all groups up to its own have proved complete. Raises StoreBroken."""
-    proved, _ = _group(low)  # the key up to which the range is known to be complete
+    proved, _ = group_of(low)  # the key up to which the range is known to be complete
     with closing(rows):
         for row in rows:
             if row[0] >= proved:
-                start, proved = proved, _group(row[0])[1]
+                start, proved = proved, group_of(row[0])[1]
                 _require(reading, start, proved)
             yield row
     if proved < high:  # rows could also be missing after the last one
-        start, end = _group(high)
+        start, end = group_of(high)
         _require(reading, proved, high if start == high else end)
 
 
@@ -154,7 +154,7 @@ def _rows(reading: Transaction, low: bytes, high: bytes) -> Iterator[Row]:
         yield row
 
 
-def _group(key: bytes) -> tuple[bytes, bytes]:
+def group_of(key: bytes) -> tuple[bytes, bytes]:
     """The first key of a key's group, and the first after it. A kind without tallies is one group."""
     if key < _FIRST:
         return b"", _FIRST

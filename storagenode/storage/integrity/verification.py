@@ -12,6 +12,7 @@ from typing import Final
 
 from trizone.dynamo.codec import CorruptItem
 from trizone.storagenode.core.store_errors import StoreBroken
+from trizone.storagenode.storage.paging.probe import RowProbe
 from trizone.storagenode.storage.row_sums import RowWalk
 from trizone.storagenode.storage.store import Store
 
@@ -27,19 +28,24 @@ class Verification:
 
     def __init__(self, store: Store) -> None:
         self._store = store
-        self._walk = store.begin_walk()
+        self.walk = store.begin_walk()
 
     def step(self, rows: int = STEP_ROWS) -> bool:
         """Check so many more rows, and return whether all have passed. Raises CorruptItem, StoreBroken."""
-        if self._walk.void:  # the file has grown, or a verified compact copy has replaced it
-            self._walk = self._store.begin_walk()
-        walk = self._walk
+        if self.walk.void:  # the file has grown, or a verified compact copy has replaced it
+            self.walk = self._store.begin_walk()
+        walk = self.walk
         if not walk.whole:
             self._store.walk_slice(walk, rows)()  # it returns the work as a function, which runs here at once
             walk.end()  # ends the slice, not the walk
         if walk.whole:
             require_intact(walk, self._store)
         return walk.whole
+
+
+def expect_step(verification: Verification | None, rows: int, probe: RowProbe) -> None:
+    """Tell the probe which rows the next step will check. None stands for a verification that is about to begin."""
+    probe.expect_walk(None if verification is None or verification.walk.void else verification.walk, rows)
 
 
 def require_intact(walk: RowWalk, store: Store) -> None:

@@ -1,0 +1,65 @@
+"""The pages of one LMDB file, as the kernel's page cache has them."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from contextlib import suppress
+
+from trizone.cluster.system.page_cache import SEES_PAGE_CACHE, CachedFile
+from trizone.storagenode.storage.checkpoints.pages import META_PAGES
+from trizone.storagenode.storage.paging.lookups import EvictablePages, Extent, RowLookup
+from trizone.storagenode.storage.paging.tree import TreeSearch, TreeShape
+
+
+class FilePages(EvictablePages):
+    """Keeps a descriptor of its own while it is being checked, so that threads read without a transaction."""
+
+    def __init__(self, path: str, page_bytes: int, transaction: int) -> None:
+        super().__init__()
+        self.transaction = transaction
+        """The id of the store's last transaction."""
+        self._path = path
+        self._page_bytes = page_bytes
+        self._file: CachedFile | None = None
+        self._shape: tuple[int, TreeShape] | None = None  # with its transaction
+
+    def suspect(self) -> None:
+        """Have the next few lookups checked, if the system can tell."""
+        if SEES_PAGE_CACHE and self._path:
+            super().suspect()
+
+    def missing(self, lookups: Sequence[RowLookup]) -> tuple[Iterable[int], list[RowLookup]]:
+        """Return the next pages that these lookups lack, and what is to be looked up once those are read."""
+        try:
+            pages, left = self._search(lookups)
+        except OSError:  # the store is closed, or the process is out of descriptors or address space
+            pages, left = set(), []
+            self.checks_due = 0
+        self.count_checks(len(lookups), has_missed=bool(pages))
+        if not (self.checks_due and self._path):
+            self._file = None
+        return pages, left
+
+    def _search(self, lookups: Sequence[RowLookup]) -> tuple[set[int], list[RowLookup]]:
+        file = self._file = self._file or CachedFile(self._path, self._page_bytes)
+        if self._shape is None or self._shape[0] != self.transaction:
+            if (meta := file.page(self.transaction % META_PAGES)) is None:
+                return set(range(META_PAGES)), list(lookups)
+            self._shape = self.transaction, TreeShape.decode(meta)
+        search = TreeSearch(file, self._shape[1])
+        left = search.unfinished(lookups)
+        return set(search.missing), left
+
+    def read(self, extents: Sequence[Extent]) -> None:
+        """Bring pages into memory. LMDB's own read meets any error again."""
+        if (file := self._file) is not None:
+            with suppress(OSError):
+                file.load(extents)
+
+    def renamed(self, path: str) -> None:
+        """Record the file's new path."""
+        self._path = path
+
+    def close(self) -> None:
+        """Give up the file. A read that is running keeps it open until it ends."""
+        self._path, self._file = "", None

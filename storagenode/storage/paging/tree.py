@@ -1,0 +1,308 @@
+"""Follows the B-tree of a file of LMDB 1.0 as far as it is in memory, and names the pages at which it must stop. Pure.
+
+`checkpoints/pages.py` describes the pages. A value that does not fit into its leaf has consecutive *overflow* pages.
+Besides a row's own pages, a verified read touches the row on each side of a range or of an absent key, and a delete
+that nearly empties a leaf touches a sibling.
+
+Nothing here is verified. Every loop is bounded, and a damaged page only ends the search or leads it astray.
+"""
+
+from __future__ import annotations
+
+import struct
+from collections.abc import Iterator, Sequence
+from itertools import islice
+from typing import Final, NamedTuple, Protocol
+
+from trizone.storagenode.storage.integrity import tallies
+from trizone.storagenode.storage.paging.lookups import EXTENT_PAGES_MAX, RowAccess, RowLookup, RowRange
+
+LEAVES_MAX: Final = 128
+"""One search of a range ends after so many leaves, which take about a millisecond."""
+AHEAD_LEAVES: Final = EXTENT_PAGES_MAX
+"""A read that goes on and lacks a leaf fetches at least so many."""
+VALUE_BYTES_MAX: Final = 4 << 20
+DEPTH_MAX: Final = 32
+"""LMDB's own limit."""
+
+_HEADER: Final = 24
+_NODE_HEADER: Final = 8
+_OVERFLOWS: Final = 1
+_shape: Final = struct.Struct("=102xH8xQQQQQ").unpack_from
+_free_space: Final = struct.Struct("=20xHH").unpack_from
+"""Where a page's free space begins and ends, after its header. The nodes' offsets come before it."""
+_node: Final = struct.Struct("=IHH").unpack_from
+"""A value's size or a child's number, flags or the upper part of that number, and the key's size."""
+_u16: Final = struct.Struct("=H").unpack_from
+_u64: Final = struct.Struct("=Q").unpack_from
+
+_Path = list[tuple[bytes, int]]
+"""The branch pages from the root down, each with the index of the child that was taken."""
+
+
+class CachedPages(Protocol):
+    """The pages of a file that are in memory."""
+
+    page_bytes: int
+
+    def page(self, number: int) -> bytes | None:
+        """Return a page, or None if it is not in memory."""
+        ...
+
+    def absent(self, first: int, count: int) -> list[int]:
+        """Return those of some consecutive pages that are not in memory."""
+        ...
+
+
+class TreeShape(NamedTuple):
+    """What a meta page says about the tree of rows."""
+
+    depth: int
+    leaves: int
+    overflow_pages: int
+    rows: int
+    root: int
+    last_page: int
+
+    @classmethod
+    def decode(cls, meta: bytes) -> TreeShape:
+        """Parse a meta page."""
+        return cls._make(_shape(meta))
+
+
+class _NoSuchPageError(Exception):
+    """A damaged page points beyond the file."""
+
+
+class TreeSearch:
+    """One pass over some lookups, during which the store is not written. It collects the `missing` pages."""
+
+    def __init__(self, file: CachedPages, shape: TreeShape) -> None:
+        self.missing: list[int] = []
+        self._file = file
+        self._shape = shape
+        self._seen: dict[int, bytes | None] = {}
+
+    def unfinished(self, lookups: Sequence[RowLookup]) -> list[RowLookup]:
+        """Search for the lookups' pages, and return what is left to look up once the missing ones are read."""
+        left: list[RowLookup] = []
+        for lookup in lookups if 0 < self._shape.depth <= DEPTH_MAX else ():
+            missed = len(self.missing)
+            rest = None
+            try:
+                if isinstance(lookup, RowRange):
+                    rest = self._range(lookup)
+                else:
+                    self._row(*lookup)
+            except (struct.error, _NoSuchPageError):  # LMDB's own read reports the damage
+                continue
+            if len(self.missing) > missed:
+                left.append(lookup)
+            elif rest is not None:
+                left.append(rest)
+        return left
+
+    def _page(self, number: int) -> bytes | None:
+        """Return a page, or note that it is missing."""
+        if number in self._seen:
+            page = self._seen[number]
+        elif number > self._shape.last_page:
+            raise _NoSuchPageError
+        else:
+            page = self._seen[number] = self._file.page(number)
+        if page is None:
+            self.missing.append(number)
+        return page
+
+    def _descend(self, key: bytes, path: _Path) -> int | None:
+        """Fill `path` with the way to a key. Return the number of its leaf, or None if a branch is missing."""
+        number = self._shape.root
+        for _ in range(self._shape.depth - 1):
+            if (page := self._page(number)) is None:
+                return None
+            index = _first_above(page, 1, key) - 1  # a branch's first node has no key
+            path.append((page, index))
+            number = _child(page, index)
+        return number
+
+    def _next_leaves(self, path: _Path, step: int) -> Iterator[tuple[int, bytes]]:
+        """Yield the leaves after (1) or before (-1) that of `path`, each with the key that divides it from the last."""
+        path, height = path.copy(), len(path)
+        while path:
+            page, index = path.pop()
+            if not 0 <= index + step < _count(page):
+                continue
+            path.append((page, index + step))
+            while len(path) < height:
+                if (branch := self._page(_child(*path[-1]))) is None:
+                    return
+                path.append((branch, 0 if step > 0 else _count(branch) - 1))
+            yield _child(*path[-1]), _key(page, max(index, index + step))
+
+    def _row(self, key: bytes, access: RowAccess) -> None:
+        path: _Path = []
+        if (number := self._descend(key, path)) is None or (leaf := self._page(number)) is None:
+            return
+        above = _first_above(leaf, 0, key)
+        if above and _key(leaf, above - 1) == key:
+            size = self._value(leaf, above - 1)
+            if access is RowAccess.DELETE and path and _is_sparse_without(leaf, len(key) + size):
+                parent, index = path[-1]
+                self._page(_child(parent, index - 1 if index else 1))
+        elif access is RowAccess.READ:
+            self._neighbour(path, leaf, above - 1)
+            self._neighbour(path, leaf, above)
+
+    def _neighbour(self, path: _Path, leaf: bytes, index: int) -> None:
+        """Check the row at an index of a leaf, which may lie just beyond either end."""
+        if 0 <= index < _count(leaf):
+            self._value(leaf, index)
+            return
+        for number, _ in islice(self._next_leaves(path, -1 if index < 0 else 1), 1):
+            if (page := self._page(number)) is not None:
+                self._value(page, _count(page) - 1 if index < 0 else 0)
+
+    def _value(self, leaf: bytes, index: int) -> int:
+        """Check a row's overflow pages, and return the size of its value."""
+        at = _HEADER + _u16(leaf, _HEADER + 2 * index)[0]
+        size, flags, key_bytes = _node(leaf, at)
+        if flags & _OVERFLOWS:
+            (first,) = _u64(leaf, at + _NODE_HEADER + key_bytes + key_bytes % 2)
+            count = (_HEADER + min(size, VALUE_BYTES_MAX) - 1) // self._file.page_bytes + 1
+            if first + count - 1 > self._shape.last_page:
+                raise _NoSuchPageError
+            self.missing += self._file.absent(first, count)
+        return int(size)
+
+    def _range(self, wanted: RowRange) -> RowRange | None:
+        """Check the first leaves of a range. Return the rest of it, which is right only if no page was missing."""
+        path: _Path = []
+        start, step = (wanted.high, -1) if wanted.reverse else (wanted.low, 1)
+        if (number := self._descend(start, path)) is None:
+            return None
+        budget, leaves = _RangeBudget(wanted, self._shape, self._file.page_bytes), self._next_leaves(path, step)
+        for passed in range(LEAVES_MAX):
+            if (leaf := self._page(number)) is None:
+                budget.pass_missing_leaf()
+            else:
+                indexes = range(_count(leaf))[::step]
+                if not passed:
+                    first = _first_from(leaf, start) - wanted.reverse
+                    self._neighbour(path, leaf, first - step)
+                    indexes = range(first, indexes.stop, step)
+                if self._reaches_end(leaf, indexes, budget):
+                    return None
+            if budget.is_used_up:
+                return budget.rest_of_group()
+            if (following := next(leaves, None)) is None:
+                return None
+            number, divider = following
+            if leaf is None and budget.is_beyond(divider):  # the missing leaf may have the row after the range
+                return None
+        return budget.rest_from(divider)
+
+    def _reaches_end(self, leaf: bytes, indexes: range, budget: _RangeBudget) -> bool:
+        """Check these rows of a leaf as far as the budget goes. Return whether one lies beyond the range."""
+        ends_here = bool(indexes) and budget.is_beyond(_key(leaf, indexes[-1]))
+        rows = size = 0
+        for index in indexes[: max(0, budget.rows)]:
+            rows += 1
+            size += self._value(leaf, index)
+            if ends_here and budget.is_beyond(_key(leaf, index)):
+                return True
+            if size >= budget.size:
+                break
+        budget.pass_leaf(rows, size, _key(leaf, indexes[rows - 1]) if rows else b"")
+        return ends_here and budget.has_missed
+
+
+class _RangeBudget:
+    """The rows and bytes of a range that are still wanted. Those of a missing leaf are estimated."""
+
+    def __init__(self, wanted: RowRange, shape: TreeShape, page_bytes: int) -> None:
+        self.rows, self.size = wanted.rows, wanted.size
+        self.has_missed = False
+        self._wanted = wanted
+        self._last_key = b""
+        self._leaves = self._leaves_min = 0
+        leaves = max(1, shape.leaves)
+        self._leaf_rows = max(1, shape.rows // leaves)
+        self._leaf_bytes = (leaves + shape.overflow_pages) * page_bytes // (2 * leaves)
+
+    @property
+    def is_used_up(self) -> bool:
+        return (self.rows <= 0 or self.size <= 0) and self._leaves >= self._leaves_min
+
+    def is_beyond(self, key: bytes) -> bool:
+        return key < self._wanted.low if self._wanted.reverse else key >= self._wanted.high
+
+    def pass_leaf(self, rows: int, size: int, last_key: bytes) -> None:
+        if rows and self._leaves:  # a whole leaf nearby is a better estimate than the store's average
+            self._leaf_rows, self._leaf_bytes = rows, size
+        self._last_key = last_key or self._last_key
+        self._take(rows, size)
+
+    def pass_missing_leaf(self) -> None:
+        if not self.has_missed and self._wanted.goes_on:
+            self._leaves_min = self._leaves + AHEAD_LEAVES
+        self.has_missed = True
+        self._take(self._leaf_rows, self._leaf_bytes)
+
+    def _take(self, rows: int, size: int) -> None:
+        self.rows -= rows
+        self.size -= size
+        self._leaves += 1
+
+    def rest_from(self, key: bytes) -> RowRange:
+        rest = self._wanted._replace(rows=self.rows, size=self.size)
+        return rest._replace(high=key) if rest.reverse else rest._replace(low=key)
+
+    def rest_of_group(self) -> RowRange | None:
+        """Return the rows that a read counts besides its last one, to compare them with their tally."""
+        if not (self._last_key and tallies.is_tallied(self._last_key)):
+            return None
+        return group_range(self._last_key + b"\0", tallies.group_of(self._last_key)[1])
+
+
+def group_range(low: bytes, high: bytes) -> RowRange:
+    """Return the lookup for a part of a tallied group, all of whose rows are read."""
+    return RowRange(low, high, VALUE_BYTES_MAX, VALUE_BYTES_MAX, goes_on=False)
+
+
+def _count(page: bytes) -> int:
+    return int(_free_space(page)[0]) // 2
+
+
+def _key(page: bytes, index: int) -> bytes:
+    at = _HEADER + _u16(page, _HEADER + 2 * index)[0] + _NODE_HEADER
+    return page[at : at + _u16(page, at - 2)[0]]
+
+
+def _child(page: bytes, index: int) -> int:
+    lower, upper, _ = _node(page, _HEADER + _u16(page, _HEADER + 2 * index)[0])
+    return int(upper << 32 | lower)
+
+
+def _first_above(page: bytes, low: int, key: bytes) -> int:
+    """Return the index of the first node from `low` on whose key is greater. It inlines `_key` for speed."""
+    high = _free_space(page)[0] // 2
+    while low < high:
+        middle = (low + high) // 2
+        at = _u16(page, _HEADER + 2 * middle)[0] + _HEADER + _NODE_HEADER
+        if page[at : at + _u16(page, at - 2)[0]] <= key:
+            low = middle + 1
+        else:
+            high = middle
+    return low
+
+
+def _first_from(leaf: bytes, key: bytes) -> int:
+    above = _first_above(leaf, 0, key)
+    return above - 1 if above and _key(leaf, above - 1) == key else above
+
+
+def _is_sparse_without(leaf: bytes, row_bytes: int) -> bool:
+    """Return whether LMDB may rebalance a leaf that loses a row. It does so below a quarter of a page."""
+    lower, upper = _free_space(leaf)
+    inline_bytes = row_bytes if row_bytes < len(leaf) // 2 else 0
+    return bool(len(leaf) - (upper - lower) - inline_bytes < len(leaf) // 3)
