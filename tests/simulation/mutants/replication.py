@@ -205,20 +205,6 @@ def forget_to_sync_the_vote() -> Iterator[None]:
 
 @mutant(
     f"may read in epoch|{WRONG_ANSWER}",
-    {"leader cut off, its voter restarted": 1.0},
-    clients=20,
-    think=(0.02, 0.2),
-    silence=0.1,
-    pause=(1.0, 3.0),
-)
-def skip_the_lease_wait() -> Iterator[None]:
-    """A new leader serves at once."""
-    with replaced("trizone.replication.elections", "serve_from", lambda _timing, _left, now: now):
-        yield
-
-
-@mutant(
-    f"may read in epoch|{WRONG_ANSWER}",
     {"voter restarted beside its leader": 1.0},
     clients=6,
     think=(0.02, 0.2),

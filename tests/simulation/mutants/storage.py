@@ -60,7 +60,13 @@ def trim_drops_the_vote() -> Iterator[None]:
         yield
 
 
-@mutant(LOST_ENTRY, {"witness forgets what it could not sync": 1.0}, clients=20, think=(0.02, 0.2), pause=(2.0, 5.0))
+@mutant(
+    f"is not whole, but later ones are there|{LOST_ENTRY}",  # a start syncs a new batch, so the lost one leaves a hole
+    {"witness forgets what it could not sync": 1.0},
+    clients=20,
+    think=(0.02, 0.2),
+    pause=(2.0, 5.0),
+)
 def count_the_tail_before_it_is_synced() -> Iterator[None]:
     """What a start finds at the end of the log counts, whether it is on the disk or was only about to get there."""
     with replaced(FrameFiles, "rewrite_tail", lambda _self, _found: None):

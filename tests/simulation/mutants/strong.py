@@ -42,7 +42,8 @@ MUTANTS.add(
 MUTANTS.add(
     "flush without the generation",
     _under("two owners", "leader cut off", "slow flush"),
-    _LOST_ENTRY,
+    # A deposed owner can then mark the copy as restored, after which the table takes entries a second time.
+    f"the stream of .* and the journal|{_LOST_ENTRY}",
     edited(store, "_head_unchanged", '"version = :version"', '"version <> :version OR attribute_exists(head)"'),
 )
 MUTANTS.add(

@@ -421,13 +421,14 @@ async def a_restored_region_decides_no_election_before_it_has_caught_up(regions)
     await write(regions, "b")
     await restore(regions, copies, WEST)
 
-    def cut_before_b(_, message):
+    def cut_after(position, _, message):
         if message.HasField("append"):
-            del message.append.entries[max(0, shared - message.append.previous_position) :]
+            del message.append.entries[max(0, position - message.append.previous_position) :]
 
-    with dropping(cut_before_b):
-        await regions.start()
-        await says(regions, WEST, "is catching up")
+    with dropping(partial(cut_after, shared)):
+        with dropping(partial(cut_after, 0)):  # so that the mark is seen before any entry could remove it
+            await regions.start()
+            await says(regions, WEST, "is catching up")
         assert await until(lambda: opened(regions, WEST).log.commit == shared, step=0.05)
         await lose(regions, EAST)
     await serves_nothing(regions, SOUTH, WEST)
