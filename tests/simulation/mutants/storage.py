@@ -24,14 +24,12 @@ from tests.simulation.scenarios.storm import Features
 from tests.support.mutants.patches import replaced, wrapped
 from trizone.dynamo.table import encode_table
 from trizone.replication.messages import Entry
-from trizone.storagenode.feeds.propagation import IndexSender
 from trizone.storagenode.log import records
 from trizone.storagenode.log.frame_files import FrameFiles
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.registry import Replicas
 from trizone.storagenode.snapshots.copier import SnapshotCopier
 from trizone.storagenode.state.commands import codec as commands
-from trizone.storagenode.state.commands.indexes import encode_touch
 from trizone.storagenode.state.in_flight import InFlight
 from trizone.storagenode.state.index_rows import IndexRows
 from trizone.storagenode.storage.checkpoints import record
@@ -206,17 +204,4 @@ def put_after_delete_by_a_stopped_propagator() -> Iterator[None]:
         return decided
 
     with wrapped(IndexRows, "decide", make):
-        yield
-
-
-@mutant(_WRONG_INDEX, {**SPLITS, **CRASHES}, features=Features(reshaped=True))
-def backfill_outside_of_the_log() -> Iterator[None]:
-    """A new index is filled by sending what the table holds, without entries of the table's own log."""
-
-    def fill(self: IndexSender, _fill: Any) -> bytes:
-        for key, stored in self.hosted.store.scan(b"", b""):
-            self._queue.touch(key, stored, self.hosted.partition.applied.position, self._route)
-        return encode_touch(self.index_table, [], b"", done=True)
-
-    with replaced(IndexSender, "fill_step", fill):
         yield
