@@ -29,6 +29,14 @@ def wait_until(condition: Callable[[], object], what: str) -> None:
         time.sleep(max(POLL_S, min(waited / 50, 1.0)))
 
 
+def evict(folder: Path) -> None:
+    """Sync a stopped node's files, and take them out of the page cache."""
+    for path in files_in(folder):
+        with path.open("rb") as file:
+            os.fsync(file.fileno())
+            os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+
+
 class Cluster:
     """`trizone up` from the folder `source`, with three storage nodes."""
 
@@ -73,10 +81,7 @@ class Cluster:
         self.kill()
         for node in self.nodes:
             (node / "boot").write_text("another boot\n")
-            for path in files_in(node):
-                with path.open("rb") as file:
-                    os.fsync(file.fileno())
-                    os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+            evict(node)
 
     def lose_disk(self, node: Path) -> None:
         """Empty a node's directory, and kill it. The launcher starts it again."""

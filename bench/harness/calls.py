@@ -14,10 +14,10 @@ TIMEOUT_S = 60.0
 CREATE_SECONDS = 30.0
 
 
-def call_raw(endpoint: str, operation: str, body: dict[str, Any]) -> bytes:
+def call_raw(endpoint: str, operation: str, body: dict[str, Any], service: str = "DynamoDB") -> bytes:
     """One request; the body of its answer. Raises urllib.error.HTTPError for an answer other than 200."""
     headers = {
-        "X-Amz-Target": f"DynamoDB_20120810.{operation}",
+        "X-Amz-Target": f"{service}_20120810.{operation}",
         "Content-Type": "application/x-amz-json-1.0",
         "Authorization": AUTHORIZATION,
         "X-Amz-Date": DATE,

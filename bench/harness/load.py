@@ -38,11 +38,16 @@ class _Connection(asyncio.Protocol):
     """One connection. Ends when `next_request` gives None."""
 
     def __init__(
-        self, next_request: Callable[[], bytes | None], measured: Measured, done: asyncio.Future[None]
+        self,
+        next_request: Callable[[], bytes | None],
+        measured: Measured,
+        done: asyncio.Future[None],
+        accept: Callable[[bytes], bool] | None,
     ) -> None:
         self._next = next_request
         self._measured = measured
         self._done = done
+        self._accept = accept
         self._transport: asyncio.Transport | None = None
         self._buffer = b""
         self._sent = 0.0
@@ -67,7 +72,7 @@ class _Connection(asyncio.Protocol):
             return
         if len(self._buffer) < head_end + 4 + content_length(self._buffer[:head_end]):
             return
-        if self._buffer[9:12] == b"200":
+        if self._buffer[9:12] == b"200" and (self._accept is None or self._accept(self._buffer[head_end + 4 :])):
             self._measured.latencies.append(time.perf_counter() - self._sent)
         else:
             self._measured.errors += 1
@@ -87,8 +92,13 @@ def content_length(head: bytes) -> int:
     return int(head[start:].split(b"\r\n", 1)[0])
 
 
-async def run(endpoint: str, next_request: Callable[[], bytes | None], connections: int) -> Measured:
-    """Send what `next_request` gives until it gives None to every connection."""
+async def run(
+    endpoint: str,
+    next_request: Callable[[], bytes | None],
+    connections: int,
+    accept: Callable[[bytes], bool] | None = None,
+) -> Measured:
+    """Send what `next_request` gives until it gives None to every connection. `accept` checks an answer's body."""
     loop = asyncio.get_running_loop()
     measured = Measured()
     address = urlsplit(endpoint)
@@ -96,7 +106,7 @@ async def run(endpoint: str, next_request: Callable[[], bytes | None], connectio
     started = time.perf_counter()
     for end in ends:
         await loop.create_connection(
-            partial(_Connection, next_request, measured, end), address.hostname or "", address.port or 80
+            partial(_Connection, next_request, measured, end, accept), address.hostname or "", address.port or 80
         )
     await asyncio.gather(*ends)
     measured.seconds = time.perf_counter() - started

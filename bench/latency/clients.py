@@ -40,11 +40,11 @@ class Sample(NamedTuple):
 
 
 @contextmanager
-def arriving(endpoint: str, rate: float, seed: int) -> Iterator[list[Sample]]:
+def arriving(endpoint: str, rate: float, seed: int, put_share: float = PUT_SHARE) -> Iterator[list[Sample]]:
     """Send `rate` requests a second during the block. Afterwards, the list has those that were due in it."""
     context = multiprocessing.get_context("spawn")
     ours, theirs = context.Pipe()
-    process = context.Process(target=_run, args=(endpoint, rate, seed, theirs), daemon=True)
+    process = context.Process(target=_run, args=(endpoint, rate, seed, put_share, theirs), daemon=True)
     process.start()
     theirs.close()
     try:
@@ -61,10 +61,10 @@ def arriving(endpoint: str, rate: float, seed: int) -> Iterator[list[Sample]]:
         ours.close()
 
 
-def _run(endpoint: str, rate: float, seed: int, parent: Connection) -> None:
+def _run(endpoint: str, rate: float, seed: int, put_share: float, parent: Connection) -> None:
     # epoll rounds each wait up to a millisecond, which would count as latency.
     with asyncio.Runner(loop_factory=lambda: asyncio.SelectorEventLoop(selectors.SelectSelector())) as runner:
-        parent.send(runner.run(_Clients(endpoint, random.Random(seed)).run(rate, parent)))
+        parent.send(runner.run(_Clients(endpoint, random.Random(seed)).run(rate, put_share, parent)))
 
 
 class _Clients:
@@ -77,7 +77,7 @@ class _Clients:
         self._room = asyncio.Semaphore(CONNECTIONS_MAX)
         self._samples: list[Sample] = []
 
-    async def run(self, rate: float, parent: Connection) -> list[Sample]:
+    async def run(self, rate: float, put_share: float, parent: Connection) -> list[Sample]:
         """Tell the parent when the warm-up is over, and send requests until it answers or ends."""
         loop, stop = asyncio.get_running_loop(), asyncio.Event()
         loop.call_later(WARM_UP_S, parent.send, "warm")
@@ -86,7 +86,7 @@ class _Clients:
         async with asyncio.TaskGroup() as tasks:
             while not stop.is_set():
                 due_at += self._dice.expovariate(rate)
-                kind = "put" if self._dice.random() < PUT_SHARE else "get"
+                kind = "put" if self._dice.random() < put_share else "get"
                 request = self._request(kind)
                 await asyncio.sleep(due_at - time.monotonic())
                 tasks.create_task(self._measure(kind, due_at, request))

@@ -1,0 +1,69 @@
+"""What the three nodes and their volumes have used."""
+
+from __future__ import annotations
+
+import threading
+import time
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
+
+from bench.harness.server import anonymous_megabytes, cpu_seconds, major_faults
+from bench.servers.cluster import NODES, ServerCluster
+from bench.servers.traced_node import CAUSES, PREFIX
+from bench.servers.volumes import COUNTERS, VolumeControl
+
+SAMPLE_INTERVAL_S = 0.25
+
+
+class NodeCounters:
+    """Sums over the nodes. Create it just before they start, so that all of its counts begin there."""
+
+    def __init__(self, cluster: ServerCluster, volumes: Sequence[VolumeControl]) -> None:
+        self.cluster = cluster
+        self._volumes = volumes
+        self._before_start = self._volume_counts()
+
+    def usage(self) -> dict[str, float]:
+        """Return the time, the volumes' counters, the CPU time and the loops' faults since the start."""
+        self.cluster.require_alive()
+        pids = self.cluster.node_pids
+        processes = {"cpu_s": cpu_seconds(pids), "loop_faults": sum(major_faults(pid, thread=pid) for pid in pids)}
+        return _difference(self._volume_counts(), self._before_start) | processes
+
+    @contextmanager
+    def counting(self, *, from_start: bool = False) -> Iterator[dict[str, float]]:
+        """Yield a dictionary that afterwards has the block's usage, its events, and the highest heap of a node.
+
+        With `from_start`, the usage includes the start, but the events still leave out its elections.
+        """
+        before = self._events() | ({} if from_start else self.usage())
+        found = {"heap_mb": self._heap_mb()}
+        stop = threading.Event()
+
+        def sample() -> None:
+            while not stop.wait(SAMPLE_INTERVAL_S):
+                found["heap_mb"] = max(found["heap_mb"], self._heap_mb())
+
+        thread = threading.Thread(target=sample)
+        thread.start()
+        try:
+            yield found
+        finally:
+            stop.set()
+            thread.join()
+        found |= _difference(self._events() | self.usage(), before)
+
+    def _volume_counts(self) -> dict[str, float]:
+        counts = {name: sum(getattr(volume, name) for volume in self._volumes) for name in COUNTERS}
+        return counts | {"seconds": time.monotonic()}
+
+    def _events(self) -> dict[str, float]:
+        logs = "".join(map(self.cluster.log, NODES))
+        return {"impairments": logs.count(" is impaired ("), **{each: logs.count(PREFIX + each) for each in CAUSES}}
+
+    def _heap_mb(self) -> float:
+        return max(anonymous_megabytes([pid]) for pid in self.cluster.node_pids)
+
+
+def _difference(after: dict[str, float], before: dict[str, float]) -> dict[str, float]:
+    return {name: value - before.get(name, 0) for name, value in after.items()}

@@ -1,0 +1,170 @@
+"""The jobs: walks over cold data, each on a cluster that has just started.
+
+A job is a generator of the number of items that it has done so far, or of 0 while that is unknown.
+"""
+
+from __future__ import annotations
+
+import shutil
+import sys
+import time
+from collections import deque
+from collections.abc import Callable, Iterator, Mapping
+from typing import Any, NamedTuple, TypeAlias
+
+import orjson
+
+from bench.harness.calls import call, call_raw
+from bench.harness.server import settle
+from bench.servers.cluster import ENDPOINT, NODES, ServerCluster
+from bench.servers.tables import INDEXED, INDEXED_MEMBERS, LARGE, Body
+from trizone.cluster.clients.commands import ReadJob, SplitPartition
+
+Progress: TypeAlias = Iterator[float]
+RESTORED = "restored"
+POLL_S = 0.5
+
+
+def _scrub(cluster: ServerCluster, _: int) -> Progress:
+    replicas = sum(cluster.metric("replicas"))
+    while True:
+        is_done = sum(cluster.metric("scrub_replicas_checked_total")) >= replicas
+        yield sum(cluster.metric("scrub_rows_checked_total")) / len(NODES)
+        if is_done:
+            return
+        time.sleep(POLL_S)
+
+
+def _remove_snapshots(cluster: ServerCluster, _: Mapping[str, object]) -> None:
+    """Make the nodes take new snapshots, as they do for a replica with a trimmed log and none."""
+    for node in NODES:
+        shutil.rmtree(cluster.folder / node / "data/snapshots")
+
+
+def _snapshots(cluster: ServerCluster, _: int) -> Progress:
+    trimmed = sum(position > 1 for position in cluster.metric("replica_first_position"))
+    yield from _waiting(lambda: sum(cluster.metric("snapshots_taken_total")) >= trimmed)
+    yield max(cluster.metric("items"))
+
+
+def _backup(_: ServerCluster, count: int) -> Progress:
+    arn = _call("CreateBackup", TableName=LARGE, BackupName="cold")["BackupDetails"]["BackupArn"]
+
+    def status() -> Any:
+        return _call("DescribeBackup", BackupArn=arn)["BackupDescription"]["BackupDetails"]["BackupStatus"]
+
+    yield from _waiting(lambda: status() != "CREATING")
+    if status() != "AVAILABLE":
+        sys.exit("The backup failed.")
+    yield count
+
+
+def _split(cluster: ServerCluster, _: int) -> Progress:
+    client = cluster.client
+    partition = next(each for each in client.status().partitions if each.table == LARGE)
+    reading = ReadJob(client.run(SplitPartition(LARGE, partition=partition.partition)))
+    yield from _waiting(lambda: not client.run(reading).running)
+    if (job := client.run(reading)).state != "COMPLETED":
+        sys.exit(f"The split failed: {job.note}")
+    yield partition.items or 0
+
+
+def _new_index(_: ServerCluster, count: int) -> Progress:
+    _call(
+        "UpdateTable",
+        TableName=LARGE,
+        AttributeDefinitions=[{"AttributeName": "buyer", "AttributeType": "S"}],
+        GlobalSecondaryIndexUpdates=[{"Create": INDEXED_MEMBERS["GlobalSecondaryIndexes"][0]}],
+    )
+    while (index := _table(LARGE)["GlobalSecondaryIndexes"][0])["IndexStatus"] != "ACTIVE":
+        yield index["ItemCount"]
+        time.sleep(POLL_S)
+    yield count
+
+
+def _restore(cluster: ServerCluster, settings: Mapping[str, object]) -> None:
+    """Restore a backup of the large table, which writes its stores in key order."""
+    with cluster.running(settings):
+        list(_backup(cluster, 0))
+        (backup,) = _call("ListBackups")["BackupSummaries"]
+        _call("RestoreTableFromBackup", TargetTableName=RESTORED, BackupArn=backup["BackupArn"])
+        cluster.wait_until(lambda: _table(RESTORED)["TableStatus"] == "ACTIVE", "the restore")
+        settle(cluster.node_pids)
+        cluster.stop()
+
+
+def _scan_restored(_: ServerCluster, count: int) -> Progress:
+    page = _call("Scan", TableName=RESTORED, Select="COUNT")
+    found = page["Count"]
+    while start := page.get("LastEvaluatedKey"):
+        yield found
+        page = _call("Scan", TableName=RESTORED, Select="COUNT", ExclusiveStartKey=start)
+        found += page["Count"]
+    if found != count:
+        sys.exit(f"The restored table has {found} items instead of {count}.")
+    yield found
+
+
+def _read_stream(_: ServerCluster, count: int) -> Progress:
+    """Read the shards in turns, from their start."""
+    arn = _table(INDEXED)["LatestStreamArn"]
+    iterators: deque[str] = deque()
+    for shard in _streams("DescribeStream", StreamArn=arn)["StreamDescription"]["Shards"]:
+        start = _streams("GetShardIterator", StreamArn=arn, ShardId=shard["ShardId"], ShardIteratorType="TRIM_HORIZON")
+        iterators.append(start["ShardIterator"])
+    found = 0
+    while found < count:
+        page = _streams("GetRecords", ShardIterator=iterators.popleft())
+        if following := page.get("NextShardIterator"):
+            iterators.append(following)
+        found += len(page["Records"])
+        yield found
+
+
+def _expiry(cluster: ServerCluster, count: int) -> Progress:
+    while left := sum(cluster.metric(f'replica_items{{index="",[^}}]*table="{INDEXED}"}}')) / len(NODES):
+        yield count - left
+        time.sleep(POLL_S)
+    yield count
+
+
+def _waiting(is_done: Callable[[], bool]) -> Progress:
+    while not is_done():
+        yield 0
+        time.sleep(POLL_S)
+
+
+def _table(name: str) -> Any:
+    return _call("DescribeTable", TableName=name)["Table"]
+
+
+def _call(operation: str, **body: object) -> Body:
+    return call(ENDPOINT, operation, body)
+
+
+def _streams(operation: str, **body: object) -> Any:
+    return orjson.loads(call_raw(ENDPOINT, operation, body, "DynamoDBStreams"))
+
+
+class ServerJob(NamedTuple):
+    """`run` gets the number of the table's items. `prepare` gets the stopped cluster, and the nodes' settings.
+
+    `upkeep` names the settings that return to their defaults. Such a job begins by itself when the nodes start.
+    """
+
+    run: Callable[[ServerCluster, int], Progress]
+    table: str = LARGE
+    upkeep: tuple[str, ...] = ()
+    prepare: Callable[[ServerCluster, Mapping[str, object]], None] | None = None
+
+
+JOBS = {
+    "scrub": ServerJob(_scrub, upkeep=("scrub_bytes_per_second",)),
+    "snapshots": ServerJob(_snapshots, upkeep=("snapshot_log_bytes",), prepare=_remove_snapshots),
+    "backup": ServerJob(_backup),
+    "split": ServerJob(_split),
+    "new-index": ServerJob(_new_index),
+    "restored-scan": ServerJob(_scan_restored, prepare=_restore),
+    "stream": ServerJob(_read_stream, INDEXED),
+    "expiry": ServerJob(_expiry, INDEXED, upkeep=("ttl_sweep_interval",)),
+}

@@ -1,0 +1,41 @@
+"""Runs `trizone` from any checkout, and logs the cause of each change of leader, which no metric or log line has.
+
+It wraps only functions that run at such a change, so it costs requests nothing.
+"""
+
+from __future__ import annotations
+
+import logging
+from typing import Any
+
+PREFIX = "change of leader: "
+CAUSES = ("hand_overs", "new_partitions", "election_timeouts", "step_downs")
+"""New partitions come from splits, indexes and tables. A leader steps down when it has lost its majority."""
+
+
+def main() -> int:
+    """Wrap the election rules, and run the command line."""
+    from trizone.__main__ import main as trizone
+    from trizone.replication.elections import Elections
+
+    rules: Any = Elections
+    become_leader, step_down = rules._become_leader, rules.step_down
+
+    def traced_become_leader(self: Any, ballot: Any, *arguments: Any) -> None:
+        if ballot.epoch == 1 or not ballot.granted:
+            _record("new_partitions")
+        else:
+            _record("hand_overs" if ballot.ordered else "election_timeouts")
+        become_leader(self, ballot, *arguments)
+
+    def traced_step_down(self: Any, now: float) -> Any:
+        if self._state.leading is not None:
+            _record("step_downs")
+        return step_down(self, now)
+
+    rules._become_leader, rules.step_down = traced_become_leader, traced_step_down
+    return trizone()
+
+
+def _record(cause: str) -> None:
+    logging.getLogger("trizone.benchmark").info("%s%s", PREFIX, cause)
