@@ -13,7 +13,7 @@ from itertools import accumulate
 from typing import TYPE_CHECKING, Final
 
 from trizone.cluster.runtime.tasks import Tasks
-from trizone.replication.messages import Entry
+from trizone.replication.messages import NORMAL, Entry
 from trizone.storagenode.storage.paging.fetcher import FetchPurpose
 from trizone.storagenode.storage.paging.probe import RowProbe
 from trizone.storagenode.storage.store import WriteBatch
@@ -39,8 +39,11 @@ class ColdCommits:
         self._tasks = tasks
         self._progress = asyncio.Event()
 
-    def hold(self, hosted: HostedReplica, entries: Sequence[Entry], release: Release) -> None:
+    def hold(self, hosted: HostedReplica, entries: tuple[Entry, ...], release: Release) -> None:
         """Pass these entries to `release` once their pages are fetched, and after those held before them."""
+        if not hosted.applying.held and all(entry.kind != NORMAL for entry in entries):
+            release(entries)  # as after an election, which thousands of replicas may have at once
+            return
         hosted.applying.hold(entries)
         if hosted not in self.sizes:
             self._tasks.essential(self._fetch_all(hosted, release))

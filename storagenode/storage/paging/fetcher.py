@@ -29,6 +29,8 @@ LANE_READS_BESIDE_LOG: Final = 6
 PAGES_PER_READ: Final = 16
 """A large read counts as one more for so many pages."""
 TURN_READS: Final = 4
+OPEN_STORES_MAX: Final = 64
+"""So many stores keep a file descriptor for their checks."""
 FAULTS_MIN: Final = 4
 """Fewer page faults between two calls of `watch` cost less than checking the stores would."""
 
@@ -97,6 +99,7 @@ class PageFetcher:
         self._on_wait = on_wait
         self._page_faults = page_faults
         self._queues: dict[tuple[StorePages, FetchPurpose], deque[PageFetch]] = {}  # in the order of their turns
+        self._open: dict[StorePages, None] = {}
         self._lanes = 0
         self._batches_begun: list[float] = []
         self._lane_reads = LANE_READS_BESIDE_LOG
@@ -123,6 +126,7 @@ class PageFetcher:
         """Begin to fetch the pages of a forecast. Return None, and never call `on_done`, if none is missing."""
         if not store.pages.checks_due:
             return None
+        self._keep_open(store.pages)
         probe = RowProbe(store, forecast)
         extents = probe.next_extents()
         if probe.is_done:
@@ -147,6 +151,13 @@ class PageFetcher:
         finally:
             fetch.cancel()
         return fetch.reads
+
+    def _keep_open(self, pages: StorePages) -> None:
+        if pages not in self._open:
+            self._open[pages] = None
+            if len(self._open) > OPEN_STORES_MAX:
+                del self._open[oldest := next(iter(self._open))]
+                oldest.rest()
 
     def _queue_of(self, fetch: PageFetch) -> deque[PageFetch]:
         return self._queues.setdefault((fetch.pages, fetch.purpose), deque())
@@ -200,6 +211,7 @@ class PageFetcher:
             self._batches_begun.remove(began_at)
 
     def _next_round(self, fetch: PageFetch) -> None:
+        self._keep_open(fetch.pages)
         fetch.extents = fetch.probe.next_extents()
         if not fetch.probe.is_done:
             self._queue_of(fetch).appendleft(fetch)

@@ -22,11 +22,13 @@ class FilePages(EvictablePages):
         self._page_bytes = page_bytes
         self._file: CachedFile | None = None
         self._shape: tuple[int, TreeShape] | None = None  # with its transaction
+        self._branches: dict[int, bytes] = {}  # of that transaction
 
     def suspect(self) -> None:
         """Have the next few lookups checked, if the system can tell."""
         if SEES_PAGE_CACHE and self._path:
             super().suspect()
+            self._branches.clear()  # they may have been evicted since
 
     def missing(self, lookups: Sequence[RowLookup]) -> tuple[Iterable[int], list[RowLookup]]:
         """Return the next pages that these lookups lack, and what is to be looked up once those are read."""
@@ -36,8 +38,6 @@ class FilePages(EvictablePages):
             pages, left = set(), []
             self.checks_due = 0
         self.count_checks(len(lookups), has_missed=bool(pages))
-        if not (self.checks_due and self._path):
-            self._file = None
         return pages, left
 
     def _search(self, lookups: Sequence[RowLookup]) -> tuple[set[int], list[RowLookup]]:
@@ -46,15 +46,20 @@ class FilePages(EvictablePages):
             if (meta := file.page(self.transaction % META_PAGES)) is None:
                 return set(range(META_PAGES)), list(lookups)
             self._shape = self.transaction, TreeShape.decode(meta)
-        search = TreeSearch(file, self._shape[1])
+            self._branches.clear()
+        search = TreeSearch(file, self._shape[1], self._branches)
         left = search.unfinished(lookups)
         return set(search.missing), left
 
     def read(self, extents: Sequence[Extent]) -> None:
         """Bring pages into memory. LMDB's own read meets any error again."""
-        if (file := self._file) is not None:
-            with suppress(OSError):
-                file.load(extents)
+        with suppress(OSError):
+            (self._file or CachedFile(self._path, self._page_bytes)).load(extents)
+
+    def rest(self) -> None:
+        """Close the file until the next check."""
+        self._file = None
+        self._branches.clear()
 
     def renamed(self, path: str) -> None:
         """Record the file's new path."""
@@ -62,4 +67,5 @@ class FilePages(EvictablePages):
 
     def close(self) -> None:
         """Give up the file. A read that is running keeps it open until it ends."""
-        self._path, self._file = "", None
+        self._path = ""
+        self.rest()

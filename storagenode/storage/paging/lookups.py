@@ -19,6 +19,8 @@ class RowAccess(Enum):
     READ = auto()
     WRITE = auto()
     DELETE = auto()
+    TRIM = auto()
+    """The rows from this key on are deleted, so their leaves merge with their neighbours."""
 
 
 class RowRange(NamedTuple):
@@ -55,6 +57,9 @@ class StorePages:
 
     def read(self, extents: Sequence[Extent]) -> None:
         """Bring pages into memory. It blocks, raises nothing, and may run in any thread."""
+
+    def rest(self) -> None:
+        """Free what only checks need, such as a file descriptor, until the next one."""
 
 
 class EvictablePages(StorePages):

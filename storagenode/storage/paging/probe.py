@@ -92,18 +92,22 @@ class RowProbe:
 
     def expect_batch(self, batch: WriteBatch) -> None:
         """Expect a write, including the old rows that it deletes by the way."""
-        tally_keys: dict[bytes, None] = {}
+        their_tallies: dict[bytes, RowAccess] = {}
         for key, value in layout.rows(batch):
-            self._expected.append((key, RowAccess.DELETE if value is None else RowAccess.WRITE))
+            access = RowAccess.DELETE if value is None else RowAccess.WRITE
+            self._expected.append((key, access))
             if tallies.is_tallied(key):
-                tally_keys[tallies.group_of(key)[0]] = None
-        self.expect_rows(layout.TALLY, tally_keys, RowAccess.WRITE)
+                their_tallies[layout.TALLY + tallies.group_of(key)[0]] = access
+        self._expected += their_tallies.items()
         if position := batch.forget_operation_ids_before:
-            high = layout.operation_ids_key(position)
-            self._expected.append(RowRange(layout.OPERATION_IDS, high, layout.FORGOTTEN_ROWS_MAX, VALUE_BYTES_MAX))
+            self._expect_oldest(layout.operation_ids_key(position), layout.FORGOTTEN_ROWS_MAX)
         if position := batch.forget_changes_to:
-            high = layout.change_key(position + 1)
-            self._expected.append(RowRange(layout.CHANGE, high, layout.changes_to_forget(batch), VALUE_BYTES_MAX))
+            self._expect_oldest(layout.change_key(position + 1), layout.changes_to_forget(batch))
+
+    def _expect_oldest(self, high: bytes, rows: int) -> None:
+        """Expect the deletion of the first rows of a kind, and of their tallies."""
+        for low, end in ((high[:1], high), (layout.TALLY + high[:1], layout.TALLY + high)):
+            self._expected += [(low, RowAccess.TRIM), RowRange(low, end, rows, VALUE_BYTES_MAX)]
 
     @property
     def rehearsal(self) -> StoreRows:

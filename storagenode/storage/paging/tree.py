@@ -21,6 +21,9 @@ LEAVES_MAX: Final = 128
 """One search of a range ends after so many leaves, which take about a millisecond."""
 AHEAD_LEAVES: Final = EXTENT_PAGES_MAX
 """A read that goes on and lacks a leaf fetches at least so many."""
+RUN_LEAVES, RUN_AHEAD_PAGES = 4, 2 * EXTENT_PAGES_MAX
+"""So many consecutive leaves show a store in key order, of which so many pages are then read unseen."""
+KEPT_BRANCHES_MAX: Final = 32
 VALUE_BYTES_MAX: Final = 4 << 20
 DEPTH_MAX: Final = 32
 """LMDB's own limit."""
@@ -77,10 +80,13 @@ class _NoSuchPageError(Exception):
 class TreeSearch:
     """One pass over some lookups, during which the store is not written. It collects the `missing` pages."""
 
-    def __init__(self, file: CachedPages, shape: TreeShape) -> None:
+    def __init__(self, file: CachedPages, shape: TreeShape, branches: dict[int, bytes]) -> None:
+        """`branches` keeps the first branch pages that were found in memory, for further searches of the same tree."""
+        self._branches = branches
         self.missing: list[int] = []
         self._file = file
         self._shape = shape
+        self._ahead = range(0)
         self._seen: dict[int, bytes | None] = {}
 
     def unfinished(self, lookups: Sequence[RowLookup]) -> list[RowLookup]:
@@ -118,8 +124,11 @@ class TreeSearch:
         """Fill `path` with the way to a key. Return the number of its leaf, or None if a branch is missing."""
         number = self._shape.root
         for _ in range(self._shape.depth - 1):
-            if (page := self._page(number)) is None:
-                return None
+            if (page := self._branches.get(number)) is None:
+                if (page := self._page(number)) is None:
+                    return None
+                if len(self._branches) < KEPT_BRANCHES_MAX:
+                    self._branches[number] = page
             index = _first_above(page, 1, key) - 1  # a branch's first node has no key
             path.append((page, index))
             number = _child(page, index)
@@ -144,8 +153,13 @@ class TreeSearch:
         if (number := self._descend(key, path)) is None or (leaf := self._page(number)) is None:
             return
         above = _first_above(leaf, 0, key)
-        if above and _key(leaf, above - 1) == key:
+        if access is RowAccess.TRIM:
+            self._neighbour(path, leaf, -1)
+            self._neighbour(path, leaf, _count(leaf))
+        elif above and _key(leaf, above - 1) == key:
             size = self._value(leaf, above - 1)
+            if access is RowAccess.DELETE:
+                self._neighbour(path, leaf, above)  # where the cursor ends up
             if access is RowAccess.DELETE and path and _is_sparse_without(leaf, len(key) + size):
                 parent, index = path[-1]
                 self._page(_child(parent, index - 1 if index else 1))
@@ -184,6 +198,8 @@ class TreeSearch:
         for passed in range(LEAVES_MAX):
             if (leaf := self._page(number)) is None:
                 budget.pass_missing_leaf()
+                if wanted.goes_on:
+                    self._read_on(number, step)
             else:
                 indexes = range(_count(leaf))[::step]
                 if not passed:
@@ -200,6 +216,14 @@ class TreeSearch:
             if leaf is None and budget.is_beyond(divider):  # the missing leaf may have the row after the range
                 return None
         return budget.rest_from(divider)
+
+    def _read_on(self, number: int, step: int) -> None:
+        """If the leaves up to this missing one are neighbours in the file, want the following pages too."""
+        run = range(number - step * (RUN_LEAVES - 1), number + step, step)
+        if self.missing[-RUN_LEAVES:] == list(run) and number not in self._ahead:
+            first = number if step > 0 else max(0, number - RUN_AHEAD_PAGES)
+            self._ahead = range(first, min(first + RUN_AHEAD_PAGES, self._shape.last_page + 1))
+            self.missing += self._file.absent(first, len(self._ahead))
 
     def _reaches_end(self, leaf: bytes, indexes: range, budget: _RangeBudget) -> bool:
         """Check these rows of a leaf as far as the budget goes. Return whether one lies beyond the range."""

@@ -12,6 +12,7 @@ from random import Random
 
 from tests.support.damage.pages import Pages, damaged, put_back
 from trizone.cluster.runtime.lmdb_structure import structural_damage
+from trizone.cluster.system.page_cache import SEES_PAGE_CACHE
 from trizone.dynamo import codec
 from trizone.dynamo.change import encode_change
 from trizone.storagenode.core.store_errors import DAMAGE
@@ -19,6 +20,7 @@ from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.integrity.verification import Verification
 from trizone.storagenode.storage.lmdb_store import LmdbStore
 from trizone.storagenode.storage.memory_store import MemoryStore
+from trizone.storagenode.storage.paging.probe import RowProbe
 from trizone.storagenode.storage.row_sums import verify_row
 from trizone.storagenode.storage.store import Applied, WriteBatch
 
@@ -83,6 +85,19 @@ READS = [
 ]
 
 
+def search_for_pages(store):
+    """Follow the damaged tree as a cold node does before it reads."""
+
+    def forecast(probe):
+        probe.expect_rows(layout.ITEM, KEYS[::8])
+        probe.expect_walk(None, 1000)
+
+    store.pages.count_checks(0, has_missed=True)
+    probe = RowProbe(store, forecast)
+    while SEES_PAGE_CACHE and not probe.is_done:
+        store.pages.read(probe.next_extents())
+
+
 class StoreTrials:
     """Each trial runs in a child process, because LMDB may crash."""
 
@@ -139,6 +154,7 @@ class StoreTrials:
         if while_open:
             store._environment._end_reading()
             put_back(self._file, content)
+        search_for_pages(store)
         for read, answer in zip(READS, self._answers, strict=True):
             try:
                 if read(store) != answer:
