@@ -13,6 +13,7 @@ from trizone.storagenode.control.replica_reports import problem_of
 from trizone.storagenode.feeds.propagation import IndexLag
 from trizone.storagenode.impairment_metrics import impairment_metrics
 from trizone.storagenode.node import StorageNode
+from trizone.storagenode.paging_metrics import paging_metrics
 from trizone.storagenode.replica_metrics import error_positions, replica_metrics, table_metrics
 from trizone.storagenode.replicas.health import HealthState
 from trizone.storagenode.replicas.hosted import HostedReplica
@@ -68,6 +69,7 @@ class StorageNodeMetrics(Collector):
         yield from replica_metrics(node)
         yield from table_metrics(node)
         yield from impairment_metrics(node)
+        yield from paging_metrics(node)
         yield _counter("snapshots_taken", "Snapshots taken.", node.snapshots.copier.taken)
         yield _counter(
             "snapshots_installed", "Replicas brought back by a snapshot.", node.snapshots.installer.installed

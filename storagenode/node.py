@@ -60,6 +60,7 @@ from trizone.storagenode.endpoints import Endpoints
 from trizone.storagenode.events import NodeEvents
 from trizone.storagenode.feeds.archive_feed import ArchiveFeeds
 from trizone.storagenode.feeds.feeds import Feeds
+from trizone.storagenode.impairment.meter import Meter
 from trizone.storagenode.impairment.monitor import ImpairmentMonitor
 from trizone.storagenode.impairment.space_pressure import Pressure
 from trizone.storagenode.log.damaged_segments import DamagedSegments
@@ -358,7 +359,9 @@ class StorageNode:
         self.load.level.flushes = lambda: self.flusher.flushes
         self.load.level.peers_have_clients = self.peers.vitals.peers_have_clients
         self.hand_overs = HandOvers(clock, self.peers, topology, self.timing)
-        self.elections = ElectionTimers(clock, replicas, self.flusher, self.hand_overs, self.peers, self.timing)
+        self.elections = ElectionTimers(
+            clock, replicas, self.flusher, self.hand_overs, self.peers, self.timing, self.pages
+        )
         self.applier = Applier(self.space.is_ample)
         parts = NodeParts(
             settings=self.settings,
@@ -487,7 +490,8 @@ class StorageNode:
     def _build_serving(self, parts: NodeParts) -> None:
         settings, clock, tasks, space, replicas = self.settings, self.clock, self.tasks, self.space, self.replicas
         pressure = Pressure(parts)
-        self.monitor = ImpairmentMonitor(parts, pressure, self._seams.cpu_seconds, self.report_soon)
+        meter = Meter(parts, self._seams.cpu_seconds, self._seams.loop_page_faults)
+        self.monitor = ImpairmentMonitor(parts, pressure, meter, self.report_soon)
         archive = ArchiveFeeds(parts, self.feeds.loop)
         executor = self._seams.search_executor or parts.executor
 

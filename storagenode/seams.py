@@ -50,6 +50,8 @@ class Seams:
     """Reads the stores' pages into memory. With None, `executor` is used."""
     page_faults: Callable[[], int] = lambda: 0
     """Counts how often the process has waited for a mapped page. Pages are fetched only once it has."""
+    loop_page_faults: Callable[[], int] = lambda: 0
+    """The same for the event loop's thread, on which it is called."""
     lazy_partitions: bool = False
     """Whether a new partition may stay unopened until its first request. Only a single-process cluster sets it."""
     cpu_seconds: Callable[[], float] = lambda: 0.0

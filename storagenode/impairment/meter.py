@@ -12,12 +12,16 @@ from collections.abc import Callable
 from typing import Final, NamedTuple
 
 from trizone.storagenode.impairment.judge import Examination
+from trizone.storagenode.impairment.shortage import ResourceTotals
 from trizone.storagenode.impairment.signs import Signs
 from trizone.storagenode.replicas.elections import CHECKS_PER_BEAT
 from trizone.storagenode.replicas.node_parts import NodeParts
+from trizone.storagenode.storage.paging.fetcher import FetchPurpose
 
 LOOP_WINDOW_S: Final = 2.0
 """Lateness is averaged over this time. It is shorter than the default `impaired_after`, so one stall impairs nobody."""
+SLOW_READ_S: Final = 0.5
+"""A shorter read of pages says nothing about the disk, since it may have waited for the node's own other reads."""
 ANSWER_AGE_MAX_S: Final = 2.0
 """An older round trip says nothing about a link."""
 
@@ -31,7 +35,7 @@ class _LoopTotals(NamedTuple):
 class Meter:
     """Turns running totals into recent measurements. `cpu_seconds` returns the CPU time that the process has used."""
 
-    def __init__(self, parts: NodeParts, cpu_seconds: Callable[[], float]) -> None:
+    def __init__(self, parts: NodeParts, cpu_seconds: Callable[[], float], loop_faults: Callable[[], int]) -> None:
         self.slowest_round_trip_s = 0.0
         self.has_flushed = False
         """Whether a flush has ended between the last two readings."""
@@ -40,6 +44,7 @@ class Meter:
         self._peers = parts.peers
         self._pages = parts.pages
         self._cpu_seconds = cpu_seconds
+        self._loop_faults = loop_faults
         self._timer_interval_s = parts.settings.beat_interval / CHECKS_PER_BEAT
         self._totals: deque[_LoopTotals] = deque()
         self._flushes, self._flush_total_s, self._probes = 0, 0.0, 0
@@ -54,10 +59,25 @@ class Meter:
         ]
         self.slowest_round_trip_s = max(round_trips, default=0.0)
         disk_s = 0.0 if self._is_ephemeral else max(self._finished_flush_s(), self._flusher.hanging_for())
+        if (read_s := self._pages.hanging_for()) >= SLOW_READ_S:
+            disk_s = max(disk_s, read_s)
         # The shortest round trip counts: only if all links are slow is this node the likely cause.
         measured = Signs(late_share, disk_s, min(round_trips, default=0.0))
         unexplained = measured.without_own_work(cpu_share, self._timer_interval_s)
-        return Examination(measured, unexplained, max(self._flusher.busy_for(), self._pages.hanging_for()))
+        return Examination(measured, unexplained, max(self._flusher.busy_for(), read_s))
+
+    def totals(self, now: float) -> ResourceTotals:
+        """Return the counters that show what the node is short of."""
+        pages, of_clients = self._pages, (FetchPurpose.REQUEST, FetchPurpose.APPLY)
+        return ResourceTotals(
+            now,
+            self._cpu_seconds(),
+            self._peers.lateness.total_s,
+            self._loop_faults(),
+            sum(pages.waits[each] for each in of_clients),
+            sum(pages.waited_s[each] for each in of_clients),
+            pages.reads,
+        )
 
     def _loop_shares(self, now: float) -> tuple[float, float]:
         """Return the shares of the recent time by which timers ran late, and in which the process computed."""

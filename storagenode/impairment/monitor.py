@@ -19,12 +19,13 @@ from math import ceil
 from typing import Final
 
 from trizone.cluster.features import Feature
-from trizone.cluster.impairments import Impairment
+from trizone.cluster.impairments import Impairment, Shortage
 from trizone.cluster.wire import node_pb2, replication_pb2
 from trizone.storagenode.core.load_level import LoadLevel
 from trizone.storagenode.impairment.evacuation import Evacuation
 from trizone.storagenode.impairment.judge import Examination, Judge
 from trizone.storagenode.impairment.meter import Meter
+from trizone.storagenode.impairment.shortage import WINDOW_S, ResourceTotals, shortage_between
 from trizone.storagenode.impairment.signs import FLOORS, PeerState, Signs
 from trizone.storagenode.impairment.space_pressure import Pressure
 from trizone.storagenode.replicas.node_parts import NodeParts
@@ -45,12 +46,12 @@ _log = logging.getLogger(__name__)
 class ImpairmentMonitor:
     """Owns the node's verdict on itself. `report_soon` has it sent to auto-admin."""
 
-    def __init__(
-        self, parts: NodeParts, pressure: Pressure, cpu_seconds: Callable[[], float], report_soon: Callable[[], None]
-    ) -> None:
+    def __init__(self, parts: NodeParts, pressure: Pressure, meter: Meter, report_soon: Callable[[], None]) -> None:
         self.times_impaired = 0
         self.signs = Signs()
         """The latest measurements."""
+        self.totals = ResourceTotals()
+        self._shortage: tuple[Shortage | None, str] = None, ""
         self._settings = parts.settings
         self._clock = parts.clock
         self._topology = parts.topology
@@ -61,7 +62,7 @@ class ImpairmentMonitor:
         self._vitals = parts.peers.vitals
         self._report_soon = report_soon
         self._level = parts.level
-        self._meter = Meter(parts, cpu_seconds)
+        self._meter = meter
         self._judge = Judge(parts.settings.zone, parts.settings.impaired_after)
         self._evacuation = Evacuation(parts, pressure)
         self._examined_at = self._disk_used_at = parts.clock.boottime()
@@ -71,6 +72,7 @@ class ImpairmentMonitor:
         space = self._space
         # Disks often fill up together. Peers get the time to notice and say so, since elections need space too.
         grace_s = 2 * CHECK_INTERVAL_S + 2 * self._settings.beat_interval
+        self.totals = self._meter.totals(self._clock.boottime())
         while True:
             now = self._clock.boottime()
             space.measure(log_is_short=self._flusher.short_of_space)
@@ -101,6 +103,8 @@ class ImpairmentMonitor:
         self._vitals.has_clients = self._level.current() >= LoadLevel.LIGHT
         peers = self._peers_in_other_zones()
         self._judge.examine(found, peers, now)
+        if now - self.totals.seconds >= WINDOW_S:
+            self._look_for_shortage(now)
         # A suspicion is a delay that clients would notice, and that the node's own load does not explain.
         is_suspect = self._judge.reason is not None or bool(found.unexplained.suspicions())
         asks = is_suspect or self._meter.slowest_round_trip_s >= FLOORS[Impairment.SLOW_NETWORK]
@@ -114,6 +118,12 @@ class ImpairmentMonitor:
         elif not self._settings.ephemeral and (is_compared or now - self._disk_used_at >= IDLE_PROBE_INTERVAL_S):
             self._disk_used_at = now
             self._flusher.probe()
+
+    def _look_for_shortage(self, now: float) -> None:
+        before, self.totals = self.totals, self._meter.totals(now)
+        self._shortage = shortage_between(before, self.totals)
+        if self._shortage[0] is not None:
+            self._publish(now)
 
     def _peers_in_other_zones(self) -> list[PeerState]:
         states = []
@@ -165,4 +175,6 @@ class ImpairmentMonitor:
             hung_s=int(judge.hung_s),
             probation_s=ceil(judge.probation_left_s(now)),
             symptom=judge.symptom,
+            shortage=self._shortage[0],
+            shortage_detail=self._shortage[1],
         )

@@ -24,6 +24,7 @@ from trizone.storagenode.replicas.hand_overs import HandOvers
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.links import PARTITIONS_PER_TURN
 from trizone.storagenode.replicas.peers import Peers
+from trizone.storagenode.storage.paging.fetcher import PageFetcher
 
 HAND_OVER_LAG_MAX = 64
 """Maximum lag of the preferred leader at a hand-over. The partition serves nothing while it catches up."""
@@ -60,7 +61,9 @@ class ElectionTimers:
         hand_overs: HandOvers,
         peers: Peers,
         timing: Timing,
+        pages: PageFetcher,
     ) -> None:
+        self._pages = pages
         self._clock = clock
         self._replicas = replicas
         self._flusher = flusher
@@ -126,12 +129,15 @@ class ElectionTimers:
                     work()
 
     def disk_hangs(self) -> bool:
-        """Return whether the log's records wait so long that other nodes should lead.
+        """Return whether the log's records, or reads of pages, wait so long that other nodes should lead.
 
         They should not if the disks of two peers, or of the only one that answers, are about as slow.
         """
-        peers, waited_s, now = self._peers, self._flusher.hanging_for(), self._clock.boottime()
-        if waited_s <= self._timing.flush_hang + peers.lateness.stalled(now) or self._flusher.only_probes:
+        waited_s = max(0.0 if self._flusher.only_probes else self._flusher.hanging_for(), self._pages.hanging_for())
+        if waited_s <= self._timing.flush_hang:
+            return False
+        peers, now = self._peers, self._clock.boottime()
+        if waited_s <= self._timing.flush_hang + peers.lateness.stalled(now):
             return False
         answering = [node for node in peers.leads if now - peers.last_heard(node) < self._timing.election_max]
         as_slow = [node for node in answering if peers.vitals.disk_s(node) * HUNG_DISK_RATIO > waited_s]

@@ -88,6 +88,28 @@ NODE = Board(
             ),
         ),
         (
+            "Data that is not in memory",
+            (
+                Panel(
+                    "Wait for pages",
+                    "The mean, of those that had to wait. Well above the disk's latency, its IOPS are used up.",
+                    (_by_node(f"{_node_rate('page_wait_seconds')} / {_node_rate('page_waits')}", "{{purpose}}"),),
+                    unit="s",
+                ),
+                Panel(
+                    "Reads of pages",
+                    "Per second. Threads read for the event loop, whose own page faults delay every table.",
+                    (_by_node(_node_rate("page_reads"), "fetched"), _by_node(_node_rate("loop_page_faults"), "faults")),
+                    unit="ops",
+                ),
+                Panel(
+                    "Short of memory or CPU",
+                    "1 while this resource limits the node. trizone status gives the measurement.",
+                    (_by_node(_node("short_of"), "{{resource}}"),),
+                ),
+            ),
+        ),
+        (
             "Stores",
             (
                 Panel(

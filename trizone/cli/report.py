@@ -36,6 +36,7 @@ _OPTIONAL_JSON_FIELDS = (
     "problems",
     "impaired",
     "slow_nodes",
+    "shortages",
     "broken_links",
     "fork",
     "refusals",
@@ -83,7 +84,9 @@ def show(status: Status, *, as_json: bool, details: bool = False) -> None:
     else:
         print_table(("table", "state", "partitions", "with leader", "note"), _table_health(status))
         print("\n--details shows every partition and replica, --table NAME those of one table.")
-    for finding, remedy in describe_impairments(status.impaired, status.slow_nodes, status.broken_links):
+    for finding, remedy in describe_impairments(
+        status.impaired, status.slow_nodes, status.broken_links, status.shortages
+    ):
         print(f"\n{printable(finding)}\n  {printable(remedy)}")
     _show_problems(status)
     for line in (*status_findings(status), *describe_clocks(status.clocks)):

@@ -29,3 +29,16 @@ REMEDIES: Final[dict[str, str]] = {
     Impairment.SLOW_PROCESS: "Check its machine for CPU limits, swapping and busy neighbours, or drain the node.",
     Impairment.SLOW_NETWORK: "Check the network between it and the other zones, or drain the node.",
 }
+
+
+class Shortage(StrEnum):
+    """What limits a storage node that works as well as its resources allow."""
+
+    MEMORY = "memory"
+    CPU = "cpu"
+
+
+SHORTAGE_REMEDIES: Final[dict[str, str]] = {
+    Shortage.MEMORY: "Give it more memory or a disk with more IOPS, or add nodes. More CPU would not help.",
+    Shortage.CPU: "Give it a whole core of its own, or add nodes.",
+}

@@ -76,18 +76,22 @@ class Report(_message.Message):
     def __init__(self, cluster_id: _Optional[str] = ..., node: _Optional[_Union[_common_pb2.NodeRecord, _Mapping]] = ..., incarnation: _Optional[int] = ..., catalog_epoch: _Optional[int] = ..., catalog_version: _Optional[int] = ..., pid: _Optional[int] = ..., disk_free: _Optional[int] = ..., trash_bytes: _Optional[int] = ..., disk_size: _Optional[int] = ..., disk_reserve: _Optional[int] = ..., disk_id: _Optional[str] = ..., short_of_space: bool = ..., encrypted: bool = ..., has_key_service: bool = ..., replicas: _Optional[_Iterable[_Union[ReplicaReport, _Mapping]]] = ..., dropped_replicas: _Optional[_Iterable[int]] = ..., heard_nodes: _Optional[_Iterable[int]] = ..., unchanged: bool = ..., partial: bool = ..., gone: _Optional[_Iterable[int]] = ..., cpu_busy: _Optional[float] = ..., cpu_spare: _Optional[float] = ..., supported_level: _Optional[int] = ..., resumes: bool = ..., stamp: _Optional[bytes] = ..., clocks: _Optional[_Iterable[_Union[ClockState, _Mapping]]] = ..., impairment: _Optional[_Union[ImpairmentReport, _Mapping]] = ..., broken_links: _Optional[_Iterable[_Union[BrokenLink, _Mapping]]] = ..., history: _Optional[str] = ..., branch: _Optional[int] = ..., refusals: _Optional[_Iterable[str]] = ..., leader_run: _Optional[int] = ...) -> None: ...
 
 class ImpairmentReport(_message.Message):
-    __slots__ = ("reason", "detail", "hung_s", "probation_s", "symptom")
+    __slots__ = ("reason", "detail", "hung_s", "probation_s", "symptom", "shortage", "shortage_detail")
     REASON_FIELD_NUMBER: _ClassVar[int]
     DETAIL_FIELD_NUMBER: _ClassVar[int]
     HUNG_S_FIELD_NUMBER: _ClassVar[int]
     PROBATION_S_FIELD_NUMBER: _ClassVar[int]
     SYMPTOM_FIELD_NUMBER: _ClassVar[int]
+    SHORTAGE_FIELD_NUMBER: _ClassVar[int]
+    SHORTAGE_DETAIL_FIELD_NUMBER: _ClassVar[int]
     reason: str
     detail: str
     hung_s: int
     probation_s: int
     symptom: str
-    def __init__(self, reason: _Optional[str] = ..., detail: _Optional[str] = ..., hung_s: _Optional[int] = ..., probation_s: _Optional[int] = ..., symptom: _Optional[str] = ...) -> None: ...
+    shortage: str
+    shortage_detail: str
+    def __init__(self, reason: _Optional[str] = ..., detail: _Optional[str] = ..., hung_s: _Optional[int] = ..., probation_s: _Optional[int] = ..., symptom: _Optional[str] = ..., shortage: _Optional[str] = ..., shortage_detail: _Optional[str] = ...) -> None: ...
 
 class BrokenLink(_message.Message):
     __slots__ = ("source", "node", "is_relayed")

@@ -123,7 +123,9 @@ class ClusterPicture:
     @property
     def findings(self) -> list[str]:
         """A paragraph for each impaired node, broken link, refusal and wrong clock, with its remedy."""
-        sickness = describe_impairments(self.status.impaired, self.status.slow_nodes, self.status.broken_links)
+        sickness = describe_impairments(
+            self.status.impaired, self.status.slow_nodes, self.status.broken_links, self.status.shortages
+        )
         return [*map(" ".join, sickness), *status_findings(self.status), *describe_clocks(self.status.clocks)]
 
     @property

@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from itertools import islice
 from typing import Final
 
-from trizone.cluster.impairments import REMEDIES, Impairment
+from trizone.cluster.impairments import REMEDIES, SHORTAGE_REMEDIES, Impairment, Shortage
 from trizone.cluster.timekeeping.reporting import process_name
 from trizone.cluster.wire import common_pb2, node_pb2
 
@@ -29,6 +29,16 @@ class ImpairedNode:
     reason: str
     detail: str
     probation_seconds: int
+    remedy: str
+
+
+@dataclass(frozen=True)
+class NodeShortage:
+    """A node that is limited by its `memory` or its `cpu`."""
+
+    node: str
+    resource: str
+    detail: str
     remedy: str
 
 
@@ -61,6 +71,15 @@ def slow_nodes(reports: Iterable[node_pb2.Report]) -> dict[str, str]:
     return dict(sorted((each.node.name, each.impairment.symptom) for each in reports if each.impairment.symptom))
 
 
+def shortages(reports: Iterable[node_pb2.Report]) -> tuple[NodeShortage, ...]:
+    """Return the nodes that are short of memory or CPU, ordered by name."""
+    states = {each.node.name: each.impairment for each in reports if each.impairment.shortage}
+    return tuple(
+        NodeShortage(name, state.shortage, state.shortage_detail, SHORTAGE_REMEDIES.get(state.shortage, ""))
+        for name, state in sorted(states.items())
+    )
+
+
 def broken_links(
     reports: Collection[node_pb2.Report], names: Mapping[int, str], routers: Iterable[common_pb2.RouterRecord]
 ) -> tuple[BrokenLink, ...]:
@@ -86,7 +105,10 @@ def broken_links(
 
 
 def describe_impairments(
-    nodes: Sequence[ImpairedNode], slow: Mapping[str, str], links: Sequence[BrokenLink]
+    nodes: Sequence[ImpairedNode],
+    slow: Mapping[str, str],
+    links: Sequence[BrokenLink],
+    short: Sequence[NodeShortage] = (),
 ) -> Iterator[tuple[str, str]]:
     """Yield what is wrong, and what to do about it."""
     for each in nodes:
@@ -98,6 +120,9 @@ def describe_impairments(
             yield f"{each.node} is impaired ({each.reason}){detail}.", each.remedy
     for name, symptom in islice(slow.items(), NAMED_MAX):
         yield f"{name} is slow: {symptom}.", SLOW_REMEDY
+    for node in short[:NAMED_MAX]:
+        resource = "CPU" if node.resource == Shortage.CPU else node.resource
+        yield f"{node.node} is short of {resource}: {node.detail}.", node.remedy
     for link in links[:NAMED_MAX]:
         way = f" Its requests go through {link.relay}." if link.relay else ""
         yield f"{link.source} does not reach {link.target}, which is running.{way}", link.remedy

@@ -34,8 +34,10 @@ from trizone.toolkit.client.sickness_status import (
     REFUSED_REMEDY,
     BrokenLink,
     ImpairedNode,
+    NodeShortage,
     broken_links,
     impaired_nodes,
+    shortages,
     slow_nodes,
 )
 from trizone.toolkit.local.data_directory import ProcessRecord
@@ -207,6 +209,7 @@ class Status:
     """Duplicate names, wrong regions and misspelled zones."""
     region_links: tuple[TroubledLink, ...] = ()
     recovery: RecoveryStatus | None = None
+    shortages: tuple[NodeShortage, ...] = ()
 
 
 def status_of(endpoint: str, survey: Survey, launched: Sequence[ProcessRecord] = ()) -> Status:
@@ -261,6 +264,7 @@ def status_of(endpoint: str, survey: Survey, launched: Sequence[ProcessRecord] =
         refusals=tuple(sorted(refusals)),
         catalog_problems=tuple(text for member in members.values() for text in member.catalog_problems),
         region_links=links_in_trouble(definitions),
+        shortages=shortages(reports.values()),
         slow_nodes=slow_nodes(reports.values()),
     )
 
