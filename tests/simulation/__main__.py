@@ -10,12 +10,14 @@ import sys
 import tempfile
 import time
 import traceback
-from contextlib import suppress
+from contextlib import nullcontext, suppress
 from dataclasses import replace
 from functools import partial
 from multiprocessing.pool import IMapIterator
 from pathlib import Path
 
+from tests.simulation.cold.pages import Coldness, cold_pages
+from tests.simulation.cold.scenario import draw_cold, run_cold
 from tests.simulation.disasters.scenario import draw_disaster, run_disaster
 from tests.simulation.harness.seeds import for_seed
 from tests.simulation.harness.trace import Trace
@@ -59,6 +61,7 @@ SCENARIOS = {
     "swarm": (draw_swarm, run_swarm),
     "identity": (draw_identity, run_identity),
     "sick": (draw_sick, run_sick),
+    "cold": (draw_cold, run_cold),
 }
 """For each, the plan of a seed and the function that runs it."""
 HUNG_S = 1800
@@ -73,7 +76,7 @@ def main() -> int:
         default="storm",
         help="one cluster, several, a strong table, many splits, overload, triggers, backups, loads, keys, vectors, "
         "size, lazy partitions, wrong clocks, short storms that aim at recovery, clones and moves, sick nodes, "
-        "or absent and restored regions",
+        "cold pages, or absent and restored regions",
     )
     parser.add_argument("--first", type=int, default=1, help="the first seed")
     parser.add_argument("--count", type=int, default=20, help="how many seeds")
@@ -81,10 +84,11 @@ def main() -> int:
     parser.add_argument("--limit", type=float, default=1e9, help="begin no more seeds after so many real seconds")
     parser.add_argument("--workers", type=int, default=2, help="processes")
     parser.add_argument("--in-memory", action="store_true", help="stores in memory instead of LMDB")
+    parser.add_argument("--cold", action="store_true", help="stores whose pages must be fetched")
     parser.add_argument("--trace", type=Path, metavar="FILE", help="write the first seed's trace here")
     parser.add_argument("--reached", type=Path, metavar="FILE", help="add the entered handlers to this record")
     options = parser.parse_args()
-    run = _Runner(options.scenario, options.seconds, in_memory=options.in_memory)
+    run = _Runner(options.scenario, options.seconds, in_memory=options.in_memory, is_cold=options.cold)
     seeds = range(options.first, options.first + options.count)
     if options.trace is not None:
         outcome = run(options.first, keep_trace=True)
@@ -138,13 +142,15 @@ def _run_before(deadline: float, run: _Runner, seed: int) -> Outcome | None:
 class _Runner:
     """Runs of one plan, for a pool."""
 
-    def __init__(self, scenario: str, seconds: float | None, *, in_memory: bool) -> None:
+    def __init__(self, scenario: str, seconds: float | None, *, in_memory: bool, is_cold: bool) -> None:
+        self._is_cold = is_cold
         self.scenario = scenario
         self._changes = ({"in_memory": True} if in_memory else {}) | ({} if seconds is None else {"seconds": seconds})
 
     def __call__(self, seed: int, *, keep_trace: bool = False) -> Outcome:
         plan_of, run = SCENARIOS[self.scenario]
-        outcome = run(seed, replace(for_seed(plan_of(seed), seed), **self._changes))
+        with cold_pages(Coldness()) if self._is_cold else nullcontext():
+            outcome = run(seed, replace(for_seed(plan_of(seed), seed), **self._changes))
         if not keep_trace:
             outcome.trace.forget()
         return outcome

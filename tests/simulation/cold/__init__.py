@@ -1,0 +1,1 @@
+"""Clusters whose stores are not in memory."""

@@ -1,0 +1,145 @@
+"""What happens to requests and committed entries while they wait for pages."""
+
+import asyncio
+from functools import wraps
+from math import inf
+from unittest.mock import patch
+
+import pytest
+
+from tests.simulation.cold.pages import Coldness, cold_pages
+from tests.simulation.cold.scenario import run_cold
+from tests.simulation.harness.snapshot_cluster import TABLE, run
+from tests.support.waiting import until
+from trizone.cluster.requests.executor import REQUEST_TIMEOUT_MAX_S
+from trizone.storagenode.impairment.judge import HUNG_AFTER_S
+from trizone.storagenode.impairment.shortage import WINDOW_S
+from trizone.storagenode.replicas import cold_commits
+from trizone.toolkit.client.sickness_status import describe_impairments, shortages
+
+pytestmark = pytest.mark.extended
+KEY = {"id": {"S": "key-1"}}
+
+
+def cold_story(story):
+    """Run `story(world, coldness, leader)` on a table with a few items, none of which is in memory."""
+
+    @wraps(story, updated=())
+    def test():
+        async def whole(world):
+            await world.start((TABLE, "warm"))
+            await world.write(8)
+            await world.settle()
+            leader = next(each for each in world.cluster.nodes if replica(each).serving)
+            for member in world.cluster.nodes:
+                replica(member).store.pages.evict()
+                member.hosted_of("warm")[0].store.pages.is_warm = True
+            await story(world, coldness, leader)
+            await world.settle()
+            world.check()
+
+        with cold_pages(Coldness(kept_s=100)) as coldness:
+            run(1, whole, in_memory=True)
+
+    del test.__wrapped__
+    return test
+
+
+def replica(member):
+    return member.hosted_of(TABLE)[0]
+
+
+def others(world, leader):
+    return [each for each in world.cluster.nodes if each is not leader]
+
+
+def send(world, operation, table=TABLE, **body):
+    return asyncio.ensure_future(world.client.call_once(operation, {"TableName": table, **body}))
+
+
+@cold_story
+async def test_a_warm_table_is_served_while_a_cold_one_waits(world, coldness, leader):
+    with (
+        coldness.of(leader.disk).of(inf),
+        coldness.of(others(world, leader)[0].disk).of(inf),
+        coldness.of(others(world, leader)[1].disk).of(inf),
+    ):
+        cold = [send(world, "GetItem", Key=KEY, ConsistentRead=True), send(world, "Scan")]
+        assert await until(lambda: sum(each.node.load.waiting for each in world.cluster.nodes) == len(cold), 1)
+        assert not (await send(world, "PutItem", "warm", Item=KEY)).error
+        assert (await send(world, "GetItem", "warm", Key=KEY, ConsistentRead=True)).body["Item"] == KEY
+        assert not any(each.done() for each in cold)
+    get, scan = await asyncio.gather(*cold)
+    assert (get.body["Item"]["n"], scan.body["Count"]) == ({"N": "1"}, 8)
+
+
+@cold_story
+async def test_a_write_whose_pages_have_come_stays_behind_an_earlier_one(world, coldness, leader):
+    with coldness.of(leader.disk).of(inf):
+        delete = send(world, "DeleteItem", Key=KEY)
+        assert await until(lambda: leader.node.load.waiting == 1, 1)
+        replica(leader).store.pages.is_warm = True
+        put = send(world, "PutItem", Item=KEY)
+        assert await until(lambda: leader.node.load.waiting == 2, 1)
+    await asyncio.gather(delete, put)
+    assert (await send(world, "GetItem", Key=KEY, ConsistentRead=True)).body["Item"] == KEY
+
+
+@cold_story
+async def test_leadership_is_checked_after_the_wait(world, coldness, leader):
+    with coldness.of(leader.disk).of(inf):
+        get = send(world, "GetItem", Key=KEY, ConsistentRead=True)
+        assert await until(lambda: leader.node.load.waiting, 1)
+        await leader.node.elections.hand_over_all()
+        assert await until(lambda: any(replica(each).serving for each in others(world, leader)), 1)
+        assert not (await send(world, "PutItem", Item=KEY)).error
+    assert (await get).body["Item"] == KEY
+
+
+@cold_story
+async def test_a_disk_whose_reads_hang_loses_its_leaders_and_keeps_no_request(world, coldness, leader):
+    with coldness.of(leader.disk).of(inf):
+        get = send(world, "GetItem", Key=KEY, ConsistentRead=True)
+        assert await until(lambda: leader.node.load.waiting, 1)
+        assert await until(lambda: any(replica(each).serving for each in others(world, leader)), HUNG_AFTER_S / 2)
+        assert (await get).body["Item"]["n"] == {"N": "1"}
+        assert await until(lambda: not leader.node.load.waiting_bytes, REQUEST_TIMEOUT_MAX_S)
+        assert await until(lambda: leader.node.impairment.reason == "hung-disk", 2 * HUNG_AFTER_S)
+
+
+@cold_story
+async def test_a_follower_that_waits_for_pages_holds_few_entries(world, coldness, leader):
+    held = replica(others(world, leader)[0]).applying.held
+    with patch.object(cold_commits, "REPLICA_BYTES_MAX", 10_000), coldness.of(others(world, leader)[0].disk).of(inf):
+        await world.write(60, at_once=1)
+        assert len(world.acknowledged) == 40
+        assert 5 <= len(held) < 15
+    await world.check_items()
+
+
+@cold_story
+async def test_the_status_names_the_node_that_is_short_of_memory(world, coldness, leader):
+    def findings():
+        reports = [leader.node.reports.report()]
+        return [" ".join(each) for each in describe_impairments((), {}, (), shortages(reports))]
+
+    async def read(number):
+        while not findings():
+            await send(world, "GetItem", Key={"id": {"S": str(number)}}, ConsistentRead=True)
+            replica(leader).store.pages.evict()
+
+    with coldness.of(leader.disk).of(0.05):
+        await asyncio.wait_for(asyncio.gather(*map(read, range(3))), 3 * WINDOW_S)
+    (finding,) = findings()
+    assert finding.startswith(f"{leader.name} is short of memory: requests wait")
+    assert "IOPS" in finding
+    assert await until(lambda: not findings(), 3 * WINDOW_S, step=0.5)
+    assert not leader.node.monitor.times_impaired
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("seed", range(1, 5))
+def test_a_storm_with_cold_pages_breaks_no_guarantee(seed):
+    outcome = run_cold(seed)
+    assert not outcome.violations, outcome.report()
+    assert outcome.tally.events["cold pages read"] > outcome.tally.operations / 10
