@@ -22,6 +22,12 @@ class NodeCounters:
         self.cluster = cluster
         self._volumes = volumes
         self._before_start = self._volume_counts()
+        self._seen_events: dict[str, float] = {}
+
+    def take_events(self) -> dict[str, float]:
+        """Return the impairments and the changes of leader since the last call."""
+        before, self._seen_events = self._seen_events, self._events()
+        return _difference(self._seen_events, before)
 
     def usage(self) -> dict[str, float]:
         """Return the time, the volumes' counters, the CPU time and the loops' faults since the start."""
@@ -32,11 +38,11 @@ class NodeCounters:
 
     @contextmanager
     def counting(self, *, from_start: bool = False) -> Iterator[dict[str, float]]:
-        """Yield a dictionary that afterwards has the block's usage, its events, and the highest heap of a node.
+        """Yield a dictionary that afterwards has the block's usage, a node's highest heap, and all new events.
 
-        With `from_start`, the usage includes the start, but the events still leave out its elections.
+        With `from_start`, the usage includes the start.
         """
-        before = self._events() | ({} if from_start else self.usage())
+        before = {} if from_start else self.usage()
         found = {"heap_mb": self._heap_mb()}
         stop = threading.Event()
 
@@ -51,7 +57,7 @@ class NodeCounters:
         finally:
             stop.set()
             thread.join()
-        found |= _difference(self._events() | self.usage(), before)
+        found |= _difference(self.usage(), before) | self.take_events()
 
     def _volume_counts(self) -> dict[str, float]:
         counts = {name: sum(getattr(volume, name) for volume in self._volumes) for name in COUNTERS}

@@ -119,6 +119,7 @@ class ServerRound:
             print(f"  served after {counters.usage()['seconds']:.1f} s, with {stores_mb:,.0f} MB of stores", flush=True)
             if not (upkeep or options.no_settle):
                 cluster.wait_for_preferred_leaders()
+            counters.take_events()  # those of the start
             yield counters
 
     def _keep_logs(self, folder: Path, name: str) -> None:

@@ -22,7 +22,7 @@ def main() -> int:
     become_leader, step_down = rules._become_leader, rules.step_down
 
     def traced_become_leader(self: Any, ballot: Any, *arguments: Any) -> None:
-        if ballot.epoch == 1 or not ballot.granted:
+        if not (self._state.log.last_position and ballot.granted):  # its log is empty, or it leads without votes
             _record("new_partitions")
         else:
             _record("hand_overs" if ballot.ordered else "election_timeouts")

@@ -65,6 +65,7 @@ def test_every_job_finishes_on_cold_data(tmp_path, kept):
     assert [name for name, each in found.items() if each["items"] and "unfinished" not in each] == GROUPS["jobs"]
     assert found["scrub"]["read_kb_per_item"] > 3
     assert found["split"]["new_partitions"] == 2
+    assert found["new-index"]["new_partitions"] == 3
 
 
 @pytest.mark.slow
