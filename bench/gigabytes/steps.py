@@ -18,7 +18,7 @@ import uvloop
 
 from bench.gigabytes.cluster import Cluster, wait_until
 from bench.gigabytes.items import ITEM_BYTES, Items
-from bench.gigabytes.usage import device_bytes, disk_bytes, files_in
+from bench.gigabytes.usage import NODE, ROLES, device_bytes, disk_bytes, files_in, reads_and_faults
 from bench.harness import load
 from bench.harness.calls import call, prepare
 from trizone.cluster.clients.commands import SplitPartition
@@ -26,8 +26,6 @@ from trizone.cluster.clients.commands import SplitPartition
 STEPS = ("rest", "idle-cut", "restart", "rebuild", "busy-rebuild", "busy-cut", "backup", "split", "delete", "restore")
 """In the order in which they run, after the load."""
 NEEDS = {"idle-cut": "rest", "rebuild": "rest", "delete": "rest", "restore": "backup"}
-NODE = "storagenode"
-ROLES = (NODE, "router", "autoadmin")
 QUIET_S = 10.0
 """Nodes are at rest once they have written less than `QUIET_BYTES`, and freed nothing, for this long."""
 QUIET_BYTES = 1 << 20
@@ -198,9 +196,7 @@ class Steps:
         written = by_role(lambda role: f"{used[role, 'passed'] / 1e6:,.0f}")
         heap = by_role(lambda role: f"{peaks.get((role, 'heap'), 0) / 1e6:.0f}")
         _say(name, f"{self.figures[name]:.1f} s; CPU {cpu} s; wrote {written} MB; peak heap {heap} MB")
-        read = by_role(lambda role: f"{used[role, 'read'] / 1e6:,.0f}")
-        faults = by_role(lambda role: f"{used[role, 'faults']:,}")
-        _say("", f"read {read} MB; major page faults {faults}, with {used[NODE, 'loop faults']:,} on the nodes' loops")
+        _say("", reads_and_faults(used))
 
     def _start(self) -> None:
         self._cluster.start()

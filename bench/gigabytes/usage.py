@@ -15,6 +15,8 @@ from bench.harness.devices import read_device
 from bench.harness.server import cpu_seconds, major_faults
 
 SAMPLE_INTERVAL_S = 0.25
+NODE = "storagenode"
+ROLES = (NODE, "router", "autoadmin")
 
 
 def run_file(data: Path) -> dict[str, Any]:
@@ -113,6 +115,13 @@ class Meter:
                     }
                     for name, field in (("heap", "RssAnon"), ("mapped", "RssFile")):
                         self._peaks[role, name] = max(self._peaks.get((role, name), 0), 1024 * status[field])
+
+
+def reads_and_faults(used: Counter[Any]) -> str:
+    """Describe how much each of the `ROLES` needed the disk, given a difference of `Meter.totals`."""
+    read = " / ".join(f"{used[role, 'read'] / 1e6:,.0f}" for role in ROLES)
+    faults = " / ".join(f"{used[role, 'faults']:,}" for role in ROLES)
+    return f"read {read} MB; major page faults {faults}, with {used[NODE, 'loop faults']:,} on the nodes' loops"
 
 
 def _numbers(pid: int, name: str) -> dict[str, int]:

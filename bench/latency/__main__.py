@@ -16,7 +16,7 @@ from collections.abc import Iterator
 from contextlib import nullcontext
 from pathlib import Path
 
-from bench.gigabytes.usage import Meter
+from bench.gigabytes.usage import Meter, reads_and_faults
 from bench.harness.devices import read_device
 from bench.harness.server import cpu_seconds, exiting_on_sigterm, settle, started_cluster
 from bench.latency import inputs, report
@@ -57,6 +57,7 @@ class _Run:
         rate = self._options.rate
         clients = arriving(endpoint, rate, seed) if rate else nullcontext(list[Sample]())
         with watching_disk(self._folder) as stalls, clients as samples, meter.sampling():
+            totals_before = meter.totals()
             began, cpu_before = time.monotonic(), cpu_seconds(pids)
             moved_bytes = ACTIVITIES[name].run(stage)
             ended, cpu_s = time.monotonic(), cpu_seconds(pids) - cpu_before
@@ -66,6 +67,7 @@ class _Run:
         found = Round(ended - began, moved_bytes, cpu_s, heap_bytes, samples, stalls)
         p99s = [f", {kind} p99 {report.percentile_ms([found], kind, 0.99):.1f} ms" for kind in KINDS if samples]
         print(f"{name}: {found.seconds:.1f} s{''.join(p99s)}", flush=True)
+        print(f"  nodes / router / auto-admin {reads_and_faults(meter.totals() - totals_before)}", flush=True)
         for stall in stalls if rate else ():
             print(f"  at {stall.began - began:.1f} s, {stall}", flush=True)
         for line in long_turns(self._folder, began, ended):
