@@ -39,7 +39,10 @@ COST = {
     "kb_per_read": "KB/read",
     "volume_late_ms": "volume late ms",
 }
-EVENTS = {name: name.replace("_", " ") for name in ("failures", "small_failures", "unfinished", "impairments", *CAUSES)}
+EVENTS = {
+    name: name.replace("_", " ")
+    for name in ("failures", "small_failures", "unfinished", "snapshots", "impairments", *CAUSES)
+}
 """These are summed over the rounds, because a median would hide a rare one."""
 _BRIEF = (
     "requests_per_second",

@@ -1,6 +1,7 @@
 """Runs `trizone` from any checkout, and logs the cause of each change of leader, which no metric or log line has.
 
-It wraps only functions that run at such a change, so it costs requests nothing.
+It wraps only functions that run at such a change, so it costs requests nothing. It also turns off the compaction of
+resting stores, which has no setting: that would run beside the first reads, and put the scattered pages in key order.
 """
 
 from __future__ import annotations
@@ -17,7 +18,9 @@ def main() -> int:
     """Wrap the election rules, and run the command line."""
     from trizone.__main__ import main as trizone
     from trizone.replication.elections import Elections
+    from trizone.storagenode.snapshots import compactor
 
+    vars(compactor)["SPARSE_BYTES"] += 1 << 60  # raises if a checkout has no such constant
     rules: Any = Elections
     become_leader, step_down = rules._become_leader, rules.step_down
 
