@@ -97,7 +97,8 @@ def operation_ids_left_out_of_a_snapshot() -> Iterator[None]:
 
 
 @mutant(
-    f"{UNEQUAL_REPLICAS}|{WRONG_ANSWER}",
+    # The snapshot may also claim uncommitted entries, which the log then refuses to replace.
+    f"{UNEQUAL_REPLICAS}|{WRONG_ANSWER}|ValueError..a snapshot covers partition",
     {**CRASHES, "power loss everywhere": 4.0, "isolate": 2.0},
     shape=TRIMS,
     clients=10,
