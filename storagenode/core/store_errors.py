@@ -12,6 +12,10 @@ class StoreFull(StoreError):  # noqa: N818
     """No space for a write. It was rolled back, and the store remains usable."""
 
 
+class MapFull(StoreFull):
+    """The disk has space, but the store's memory map can grow only after a sync or a checkpoint has ended."""
+
+
 class StoreBroken(StoreError):  # noqa: N818
     """The store is damaged or its file system failed. Discard it and rebuild it from the log."""
 

@@ -6,10 +6,10 @@ part small enough not to block the event loop for long. A read calls `flush`, wh
 
 from __future__ import annotations
 
-import asyncio
 import sys
 from bisect import bisect
 from collections.abc import Awaitable, Callable, Sequence
+from enum import Enum, auto
 from itertools import accumulate
 from operator import attrgetter
 
@@ -32,10 +32,29 @@ SLICES_MAX = 8
 _payload = attrgetter("payload")
 
 
+class RoomSearch(Enum):
+    """How far `full_stores.make_room` has come."""
+
+    TRYING = auto()
+    """Its first remedies may still help, so nothing is refused yet."""
+    WAITING = auto()
+
+
 class ApplyQueue:
     """Gathers entries, so that many share one store transaction, and keeps those that the store refuses."""
 
-    __slots__ = ("_applied", "_apply", "_failed", "_store", "entries", "held", "mirrors", "paused")
+    __slots__ = (
+        "_applied",
+        "_apply",
+        "_failed",
+        "_store",
+        "entries",
+        "held",
+        "is_refused",
+        "mirrors",
+        "paused",
+        "room_search",
+    )
 
     def __init__(
         self,
@@ -56,6 +75,9 @@ class ApplyQueue:
         """For each live copy of the store, a function that fetches the pages which a write will change there."""
         self.paused = False
         """Whether the store is full or broken."""
+        self.is_refused = False
+        """Whether it is paused because the store is full."""
+        self.room_search: RoomSearch | None = None
 
     @property
     def size(self) -> int:
@@ -87,8 +109,7 @@ class ApplyQueue:
         except Exception as error:
             applied = self._store.applied().position
             self.entries = [entry for entry in entries if entry.position > applied] + self.entries
-            self.paused = isinstance(error, (StoreFull, *DAMAGE))
-            self._failed(error)
+            self.fail(error)
         if entries[0].position <= (position := self._store.applied().position):
             self._applied(position)
 
@@ -103,17 +124,22 @@ class ApplyQueue:
         self.flush(bisect(ends, max(size, ends[-1] // SLICES_MAX)) + 1)
         return bool(self.entries) and not self.paused
 
-    async def resume_after(self, seconds: float) -> None:
-        """Try again after a pause, unless the queue was cleared by then."""
-        entries = self.entries
-        await asyncio.sleep(seconds)
-        if self.paused and self.entries is entries:  # `clear` replaces the list
-            self.paused = False
+    def fail(self, error: Exception) -> None:
+        """Report that the store cannot be written, and pause if it is full or broken."""
+        self.is_refused = isinstance(error, StoreFull)
+        self.paused = self.is_refused or isinstance(error, DAMAGE)
+        self._failed(error)
+
+    def retry(self) -> None:
+        """Apply the entries that a full store has refused, unless they were cleared since."""
+        if self.is_refused:
+            self.paused = self.is_refused = False
             self.flush()
 
     def clear(self) -> None:
         """Discard the entries. They will be reloaded from the log."""
-        self.entries, self.held, self.paused = [], [], False
+        self.entries, self.held = [], []
+        self.paused = self.is_refused = False
 
     def detach(self) -> None:
         """Drop the callbacks, which would keep a dropped replica alive in a reference cycle."""

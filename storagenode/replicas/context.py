@@ -15,6 +15,7 @@ from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.encryption.envelope import TableCipher
 from trizone.cluster.features import Feature
 from trizone.cluster.runtime.clock import Clock
+from trizone.cluster.runtime.executor import BlockingExecutor
 from trizone.cluster.runtime.tasks import Tasks
 from trizone.cluster.settings import StorageNodeSettings
 from trizone.dynamo.table import TableKeys, decode_table
@@ -70,6 +71,7 @@ class ReplicaContext:
     errors: NodeErrors
     pages: PageFetcher
     cold_commits: ColdCommits
+    executor: BlockingExecutor
     lazy_partitions: bool = False
 
     @property

@@ -68,6 +68,7 @@ class Flusher:
         self._positions: dict[FlushListener, tuple[int, int]] = {}  # the (position, epoch) to report after the flush
         self._callbacks: list[Callable[[], None]] = []
         self._started_at: float | None = None  # of the write under way
+        self._preparation: Callable[[], None] | None = None
         self._trim_before = 0
         self._floor: Callable[[], int] | None = None  # set while a trim is requested
         self._on_trimmed: Callable[[dict[int, int]], None] = _ignore_trim
@@ -94,6 +95,10 @@ class Flusher:
             return
         self._callbacks.append(callback)
         self._has_work.set()
+
+    def before_next_write(self, work: Callable[[], None]) -> None:
+        """Run blocking `work` before any record that is appended from now on is written. It replaces earlier work."""
+        self._preparation = work
 
     async def flushed(self) -> None:
         """Wait until everything handed to the log so far is durable."""
@@ -191,6 +196,9 @@ class Flusher:
 
     async def _write(self, batch: Batch) -> None:
         """Write one batch. On a full disk, wait for space: nothing is acknowledged until it is durable."""
+        if self._preparation is not None:
+            work, self._preparation = self._preparation, None
+            await self._executor.run(work)
         while True:
             try:
                 await self._executor.run(partial(self._write_and_count, batch))

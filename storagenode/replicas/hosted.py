@@ -32,10 +32,11 @@ from trizone.replication.messages import Append, AppendReply, Entry, Message, Vo
 from trizone.replication.node.freshness import Freshness
 from trizone.replication.replica import Replica
 from trizone.storagenode.core.log_errors import LogContradicted
-from trizone.storagenode.core.store_errors import DAMAGE, StoreBroken, StoreError, StoreFull, StoreLocked
-from trizone.storagenode.replicas.apply_queue import ApplyQueue
+from trizone.storagenode.core.store_errors import DAMAGE, MapFull, StoreBroken, StoreError, StoreFull, StoreLocked
+from trizone.storagenode.replicas.apply_queue import ApplyQueue, RoomSearch
 from trizone.storagenode.replicas.context import ReplicaContext, ReplicaEvents
 from trizone.storagenode.replicas.errors import ReplicaErrors
+from trizone.storagenode.replicas.full_stores import make_room
 from trizone.storagenode.replicas.health import WHOLE, Damage, Event, Reached, Rebuilt, ReplicaHealth, step
 from trizone.storagenode.replicas.incidents import DECIDES_WRITES, ReplicaWork
 from trizone.storagenode.replicas.pending_answers import PendingAnswers
@@ -45,8 +46,6 @@ from trizone.storagenode.replicas.replacing.state import StoreState
 from trizone.storagenode.replicas.split_progress import SplitProgress
 from trizone.storagenode.replicas.states import FORBIDDEN_BY, ReplicaState, StorePurpose, core_states, health_states
 from trizone.storagenode.replicas.use import ReplicaUse
-from trizone.storagenode.space.applying import apply_entries
-from trizone.storagenode.space.disk_space import RETRY_SECONDS
 from trizone.storagenode.state.commands.encrypted import encrypt_payload, is_encrypted, may_show_items
 from trizone.storagenode.state.lineage import is_seal
 from trizone.storagenode.state.locked import LockedMachine, committed_seal, halted_machine
@@ -185,7 +184,8 @@ class HostedReplica:
     @property
     def out_of_space(self) -> bool:
         """Whether the log or the store takes no more writes."""
-        return self.applying.paused or self._context.flusher.full
+        is_stuck = self.applying.paused and self.applying.room_search is not RoomSearch.TRYING
+        return is_stuck or self._context.flusher.full
 
     def lose_state(self) -> None:
         """Stop leading and applying until the store is replaced. The log supplies the queued entries again."""
@@ -469,8 +469,8 @@ class HostedReplica:
                 context.log.append_membership(self.partition_id, covered.position, covered.membership.encode())
         if effects.append:
             # Record that the disk holds unencrypted or encrypted items before any of them is written.
-            if context.plain.is_watched and any(map(may_show_items, effects.append)):
-                context.plain.found()
+            if context.plain.is_watched and any(map(may_show_items, effects.append)) and context.plain.found():
+                context.flusher.before_next_write(context.plain.remove_marker)
             if not context.guard.is_set and any(map(is_encrypted, effects.append)):
                 context.guard.set()
             context.log.append_entries(self.partition_id, effects.append, framed)
@@ -532,22 +532,28 @@ class HostedReplica:
         if self.errors.halt is not None and not self._context.may_defer():
             self.lose_state()
             return
-        space, leads = self._context.space, self.replica.role == "leader"
+        if self._context.space.is_lending and self.replica.role != "leader":
+            raise StoreFull("the only free space is that of the ballast")
         try:
-            apply_entries(self.partition, entries, space, leads=leads)
+            self.partition.apply(entries)
         except StoreLocked:  # one of them has named keys that are not in memory
             self.lock_if_keyless()
             if not self.locked:
                 raise StoreBroken(self.health.reason) from None
             applied = self.store.applied().position
-            apply_entries(self.partition, [entry for entry in entries if entry.position > applied], space, leads=leads)
+            self.partition.apply([entry for entry in entries if entry.position > applied])
 
     def _cannot_apply(self, error: Exception) -> None:
         """Handle a failed write to the store: repair damage, wait for space, or halt."""
         if isinstance(error, DAMAGE):
             self.events.damaged(self, Damage.STORE, f"its store cannot be written ({error})")
         elif isinstance(error, StoreFull):
-            self._context.tasks.essential(self.applying.resume_after(RETRY_SECONDS))
+            context = self._context
+            if not isinstance(error, MapFull):
+                context.space.write_failed(error)
+            if self.applying.room_search is None:
+                self.applying.room_search = RoomSearch.TRYING
+                context.tasks.essential(make_room(self, context.space, context.executor))
         else:
             self.contain(ReplicaWork.APPLYING, error, max(self.partition.applying_at, self.replica.applied + 1))
 

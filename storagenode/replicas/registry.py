@@ -116,7 +116,7 @@ class Replicas:
         self._before_drop = before_drop
         self._last_copies = LastCopies(parts, self.follow_again)
         self._opening = TurnLimit(OPENS_PER_TURN)
-        self._starter = StoreStarter(parts.stores, parts.folder, parts.space, restorable_bytes)
+        self._starter = StoreStarter(parts.stores, parts.folder, restorable_bytes)
         self.young = YoungStores(context.clock, context.space)
 
     # --- from disk ---

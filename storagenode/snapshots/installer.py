@@ -377,8 +377,8 @@ class Installer:
             return None
         if manifest.encrypted:  # record what kind of data the disk holds before any of it is written
             self._downgrade_guard.set()  # keeps out older releases, which would delete encrypted data as damaged
-        else:
-            self._plain_data.found()  # withdraws the node's record that it holds no unencrypted data
+        elif self._plain_data.found():  # withdraws the node's record that it holds no unencrypted data
+            await self._executor.run(self._plain_data.remove_marker)
         writer = await self._executor.run(
             partial(
                 self._folder.begin, manifest.partition, hosted.replica.replica, manifest.position, manifest.encrypted

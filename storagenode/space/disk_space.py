@@ -9,9 +9,10 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Callable
+from collections.abc import AsyncIterator, Callable
+from contextlib import asynccontextmanager, nullcontext
 from functools import partial
-from typing import Final
+from typing import Final, TypeVar
 
 from trizone.cluster.runtime.ballast import NODE_BALLAST_BYTES_MAX, PIECES, Ballast, node_ballast_bytes
 from trizone.cluster.runtime.clock import Clock, may_delete_by_age
@@ -29,6 +30,8 @@ FAILURE_SECONDS: Final = 2 * RETRY_SECONDS
 """After a failed write the disk counts as short for this long. Free bytes reveal neither a quota nor a lack of inodes.
 """
 
+T = TypeVar("T")
+
 _log = logging.getLogger(__name__)
 
 
@@ -43,6 +46,9 @@ class DiskSpace:
         self.log_bound = settings.log_bytes_max
         """The log's size above which growing writes are refused. The log's trimmer adapts it to the data."""
         self.ballast = Ballast(disk, settings.data, node_ballast_bytes(settings.log_segment_bytes))
+        self.is_lending = False
+        """Whether the free space is the ballast's, so that writes which can wait must not take it."""
+        self._loan = asyncio.Lock()
         self._settings = settings
         self._disk = disk
         self._stores = stores
@@ -112,6 +118,32 @@ class DiskSpace:
     def write_metadata(self, write: Callable[[], None], pieces: int = PIECES) -> None:
         """Run `write`; on a full disk run it again with as many pieces of the ballast as it needs. Blocks."""
         self.ballast.run(write, is_out_of_space, pieces)
+
+    async def write_on_loop(self, executor: BlockingExecutor, write: Callable[[], T]) -> T:
+        """As `write_metadata`, for a write that must run on the event loop. Its first try precedes any `await`."""
+        steps = self.ballast.steps()
+        while True:
+            keep = next(steps)
+            try:
+                async with nullcontext() if keep is None else self.lend_ballast(executor, keep):
+                    return write()
+            except Exception as error:
+                if keep == 0 or not is_out_of_space(error):
+                    raise
+
+    @asynccontextmanager
+    async def lend_ballast(self, executor: BlockingExecutor, keep: int) -> AsyncIterator[None]:
+        """Free all but `keep` bytes of the ballast for a block on the event loop, and then take back what is left."""
+        async with self._loan:
+            self.is_lending = True
+            try:
+                before = await executor.run(partial(self.ballast.release, keep))
+                try:
+                    yield
+                finally:
+                    await executor.run(partial(self.ballast.take_back, before))
+            finally:
+                self.is_lending = False
 
     async def run(self, executor: BlockingExecutor) -> None:
         """Empty the trash and refill the ballast until cancelled."""

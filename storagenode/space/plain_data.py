@@ -1,15 +1,18 @@
 """Tracks whether a node's disk may hold *plain* data: items that are not encrypted.
 
-The marker file `encrypted` says that it holds none. Whoever sees or writes plain data calls `found`, which removes the
-marker. `upkeep/encrypting.py` calls `record_gone` once it has removed every plain copy.
+The marker file `encrypted` says that it holds none. Whoever sees or writes plain data calls `found`, and has a thread
+remove the marker first. `upkeep/encrypting.py` calls `record_gone` once it has removed every plain copy.
 """
 
 from __future__ import annotations
 
+import threading
 from contextlib import suppress
+from functools import partial
 from typing import Final
 
 from trizone.cluster.runtime.disk import Disk
+from trizone.cluster.runtime.executor import BlockingExecutor
 from trizone.cluster.runtime.files import replace_file
 
 FILE_NAME: Final = "encrypted"
@@ -28,24 +31,38 @@ class PlainData:
         self.is_watched = is_watched
         self.is_gone = self._is_marked = disk.exists(f"{folder}/{FILE_NAME}")
         self.findings = 0
+        self._lock = threading.Lock()  # for the marker
         if not is_watched:
             self.found()
+            self.remove_marker()
         elif is_new:
-            self.record_gone()
+            self._write_marker(self.findings)
+            self.is_gone = True
 
-    def found(self) -> None:
-        """Record that plain data is on the disk, or about to be written. Blocks only to remove the marker."""
+    def found(self) -> bool:
+        """Record that plain data is on the disk, or about to be written. Return whether `remove_marker` must follow."""
         self.findings += 1
         self.is_gone = False
-        if self._is_marked:
-            with suppress(OSError):  # callers are in the middle of a step; the next finding tries again
+        return self._is_marked
+
+    def remove_marker(self) -> None:
+        """Durably remove the marker. Blocks. After an error, the next finding tries again."""
+        with self._lock, suppress(OSError):
+            if self._is_marked:
                 with suppress(FileNotFoundError):
                     self._disk.remove(f"{self._folder}/{FILE_NAME}")
                 self._disk.sync_directory(self._folder)
                 self._is_marked = False
 
-    def record_gone(self) -> None:
-        """Write the marker. Blocks, so that no plain data can arrive meanwhile. Raises OSError."""
-        self._is_marked = True  # set first, since even a failed write may leave the file
-        replace_file(self._disk, self._folder, FILE_NAME, b"")
-        self.is_gone = True
+    async def record_gone(self, executor: BlockingExecutor) -> None:
+        """Write the marker, unless more plain data is found meanwhile. Raises OSError."""
+        findings = self.findings
+        await executor.run(partial(self._write_marker, findings))
+        self.is_gone = self.findings == findings
+
+    def _write_marker(self, findings: int) -> None:
+        with self._lock:
+            # Set first: a finding after the next line must see it, and even a failed write may leave the file.
+            self._is_marked = True
+            if self.findings == findings:
+                replace_file(self._disk, self._folder, FILE_NAME, b"")

@@ -17,6 +17,7 @@ from typing import Final
 
 from trizone.cluster.runtime.disk import Disk, File
 from trizone.cluster.runtime.lmdb_lock import allocate_lock_file
+from trizone.storagenode.storage.checkpoints.keeping import revoke_for_swap
 from trizone.storagenode.storage.checkpoints.pages import DATA_FILE
 from trizone.storagenode.storage.integrity.verified_reads import Row, Transaction
 from trizone.storagenode.storage.lmdb_copy import PACKED_MAGIC, Unpacker
@@ -24,7 +25,7 @@ from trizone.storagenode.storage.lmdb_environment import Environment
 from trizone.storagenode.storage.lmdb_store import LmdbStore
 from trizone.storagenode.storage.map_size import FIRST_MAP_BYTES
 from trizone.storagenode.storage.single_pages import write_pages
-from trizone.storagenode.storage.store import SYNC_BYTES, Store, StoreBroken, StoreError
+from trizone.storagenode.storage.store import SYNC_BYTES, Store, StoreBroken
 
 RESTORED_FILE: Final = "restored.mdb"
 _LOCK_SUFFIX: Final = "-lock"
@@ -117,12 +118,8 @@ class LmdbRestoration:
         assert isinstance(into, LmdbStore)
         file = f"{self._folder}/{DATA_FILE}"
         self._disk.make_directory(self._folder)  # a store that is still in memory has none
-        if into.checkpoints is not None:
-            try:
-                into.checkpoints.revoke()  # a power cut must not pair its record with the new file
-            except StoreError as error:
-                raise error.__cause__ or error from None  # the underlying OSError, as the other steps here raise
-        self._disk.rename(self._path, file)
+        revoke_for_swap(into.checkpoints)  # a serving node has done so in a thread
+        self._disk.rename(self._path, file, is_unsynced=True)
         into.swap(self._store, file)
 
     def discard(self) -> None:

@@ -221,6 +221,8 @@ class LmdbStore:
         self._applied = batch.applied
         self.encrypted |= batch.encrypts
         self._sum.take(row_sum, moved)
+        if batch.has_blocks and self.checkpoints is not None:
+            self.checkpoints.has_loaded = True
 
     def _write(self, batch: WriteBatch, writing: lmdb.Transaction[bytes]) -> tuple[int, Moved]:
         """Write the rows; return the new row sum and each row's part in its change."""

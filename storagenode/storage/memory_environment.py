@@ -12,7 +12,7 @@ from contextlib import suppress
 from typing import Any, Final, TypeVar
 
 from trizone.cluster.runtime.disk import Disk
-from trizone.cluster.runtime.lmdb_lock import allocate_lock_file
+from trizone.cluster.runtime.lmdb_lock import LOCK_FILE, allocate_lock_file
 from trizone.storagenode.core.store_errors import StoreBroken, StoreError, StoreFull, is_out_of_space
 from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.checkpoints.pages import DATA_FILE
@@ -178,5 +178,7 @@ class MemoryEnvironment:
                 environment.close()
             with suppress(OSError):
                 self._disk.remove(f"{self.path}/{DATA_FILE}")
+            with suppress(OSError):  # only a new one is allocated without waiting for the disk
+                self._disk.remove(f"{self.path}/{LOCK_FILE}")
             raise (StoreFull if is_out_of_space(error) else StoreBroken)(str(error)) from error
         return environment

@@ -3,8 +3,6 @@
 Linux caches one large write as one folio (on ext4 since 6.16), and every later write into it visits all its pages. LMDB
 writes new pages together and later rewrites single ones, which nearly doubles commit time in a large table. The space
 that a file grows into is therefore first put into the cache as single pages.
-
-The *ballast* is a file with which the node reserves space, and which it shrinks for essential writes on a full disk.
 """
 
 from __future__ import annotations
@@ -20,8 +18,7 @@ from trizone.cluster.system.files import cache_single_pages
 
 ROOM_BYTES: Final = 2 << 20
 """How far ahead pages are prepared. That starts once a file has half this size, and repeats when half is left."""
-FREE_BYTES_MIN: Final = 32 << 20
-"""With less free space nothing is allocated ahead: a few stores would use up the ballast."""
+PLENTY_BYTES: Final = 256 << 20
 
 
 def write_pages(file: File, offset: int, data: bytes) -> None:
@@ -34,9 +31,10 @@ def write_pages(file: File, offset: int, data: bytes) -> None:
 
 
 class RoomAhead:
-    """Allocates and caches empty pages after the last one that an LMDB environment uses.
+    """Caches empty pages after the last one that an LMDB environment uses.
 
-    On a disk that has just filled, they also spare the next writes a loan from the ballast.
+    They are a hole in the file. Allocating them could wait for the disk, and would hold up the file's writer even from
+    another thread.
     """
 
     def __init__(self, path: str) -> None:
@@ -49,9 +47,7 @@ class RoomAhead:
         """Ensure cached pages after the first `used` bytes, a multiple of the page size."""
         if used < ROOM_BYTES // 2 or used + ROOM_BYTES // 2 <= self._end:
             return
-        with suppress(OSError):  # a full disk, which LMDB will report itself
-            if LocalDisk().free(os.path.dirname(self.path)) < FREE_BYTES_MIN:
-                return
+        with suppress(OSError):  # LMDB will report it, if it matters
             if self._descriptor is None:
                 self._descriptor = os.open(self.path, os.O_RDWR | os.O_CLOEXEC)
             cache_single_pages(self._descriptor, max(used, self._end), used + ROOM_BYTES)
@@ -60,7 +56,7 @@ class RoomAhead:
     def can_grow(self) -> bool:
         """Whether the disk has plenty of space, and no quota keeps the file from taking some."""
         with suppress(OSError), closing(LocalDisk().open(self.path)) as file:
-            if LocalDisk().free(os.path.dirname(self.path)) > 8 * FREE_BYTES_MIN:
+            if LocalDisk().free(os.path.dirname(self.path)) > PLENTY_BYTES:
                 # Only a trial write reveals a quota.
                 size = file.size()
                 try:

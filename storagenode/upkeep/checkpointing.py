@@ -5,6 +5,8 @@ returns after a power cut. It *pins* its pages, so the file grows while it is wr
 up and frees them. A store is *unsaved* if no checkpoint has its latest writes.
 
 One loop watches the stores and revokes. Another takes checkpoints, one at a time, so a slow sync holds up neither.
+Between checkpoints, it writes back the pages of stores that a bulk load fills, so that they do not reach the disk all
+at once. Other stores are left alone, since clients may soon write the same pages again.
 """
 
 from __future__ import annotations
@@ -53,6 +55,7 @@ class Checkpointing:
         self._touched = parts.replicas.watchlist(lambda _: False)  # lists the replicas with events since its last call
         self._seen: dict[int, _Seen] = parts.replicas.notes()
         self._due: dict[int, float] = parts.replicas.notes()  # by partition: pinned bytes as a share of its budget
+        self._loaded: dict[int, Checkpoints] = parts.replicas.notes()  # the stores that await a write-back
         self._syncing: HostedReplica | None = None
         self._wanted = asyncio.Event()
 
@@ -70,6 +73,8 @@ class Checkpointing:
                         await self._check(hosted, checkpoints)
 
     def _is_busy(self, hosted: HostedReplica) -> bool:
+        if (checkpoints := hosted.store.checkpoints) is not None and checkpoints.has_loaded:
+            return True
         seen = self._seen.get(hosted.partition_id)
         return seen is None or hosted.store.applied().position - seen.position >= ENTRIES_PER_CHECK
 
@@ -88,12 +93,13 @@ class Checkpointing:
         if action is CheckpointStep.REVOKE and checkpoints.is_pinning:
             self._due.pop(hosted.partition_id, None)
             seen.unsaved_since = None
-            await self._run(hosted, checkpoints.revoke)
+            with checkpoints.suspended():
+                await self._run(hosted, checkpoints.revoke)
 
     def _decide(
         self, hosted: HostedReplica, checkpoints: Checkpoints, seen: _Seen, now: float
     ) -> CheckpointStep | None:
-        """Return the step that is due, if any. If it is TAKE, also queue the store for `run_syncs`."""
+        """Return the step that is due, if any. Queue a checkpoint or a write-back for `run_syncs`."""
         assert seen.unsaved_since is not None
         try:
             live, pinned = hosted.store.space().live, checkpoints.pinned_bytes()
@@ -106,23 +112,38 @@ class Checkpointing:
         if action is CheckpointStep.TAKE and hosted is not self._syncing:
             self._due[hosted.partition_id] = pinned / self._schedule.budget_bytes(live)
             self._wanted.set()
+        if checkpoints.has_loaded:
+            self._loaded[hosted.partition_id] = checkpoints
+            self._wanted.set()
         return action
 
     async def run_syncs(self) -> None:
-        """Take the checkpoints that are due, the most overdue first, until cancelled."""
+        """Take the checkpoints that are due, the most overdue first, and write back loads, until cancelled."""
         while True:
             await self._wanted.wait()
             self._wanted.clear()
+            await self._write_back()
             while self._due:
                 del self._due[partition := max(self._due, key=self._due.__getitem__)]
                 if (hosted := self._parts.replicas.get(partition)) is not None:
                     with containing(hosted, ReplicaWork.CHECKPOINT):
                         await self._take(hosted)
                     await asyncio.sleep(PAUSE_S)
+                await self._write_back()
+
+    async def _write_back(self) -> None:
+        """Send the pages of bulk loads to the disk, one store after another."""
+        for partition in list(self._loaded):
+            checkpoints, hosted = self._loaded.pop(partition, None), self._parts.replicas.get(partition)
+            if checkpoints is not None and hosted is not None and hosted.store.checkpoints is checkpoints:
+                with containing(hosted, ReplicaWork.CHECKPOINT):
+                    await self._run(hosted, checkpoints.write_back)
 
     async def _take(self, hosted: HostedReplica) -> None:
         checkpoints = hosted.store.checkpoints
         if checkpoints is None or checkpoints.is_current or not hosted.allows(StorePurpose.CHECKPOINT):
+            return
+        if not checkpoints.may_begin:  # a later check finds it due again
             return
         try:
             finish = checkpoints.begin()

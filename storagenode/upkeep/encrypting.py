@@ -62,7 +62,8 @@ class Encrypting:
         while self._plain.is_watched:
             await asyncio.sleep(CHECK_SECONDS)
             for hosted in [each for each in self._replicas if _has_plain_store(each)]:
-                self._plain.found()
+                if self._plain.found():
+                    await self._executor.run(self._plain.remove_marker)
                 if _may_rewrite(hosted) and self._not_before.get(hosted.partition_id, 0.0) <= self._clock.boottime():
                     await self._attempt(hosted)
             if not self._plain.is_gone:
@@ -118,12 +119,12 @@ class Encrypting:
         await self._executor.run(partial(self._stores.empty_trash, 1 << 62))  # the bytes to free: everything
         if self._fresh_after == plain.findings and not self._stores.trash_bytes and self._replicas_are_encrypted():
             try:
-                plain.record_gone()
+                await plain.record_gone(self._executor)
             except OSError as error:
                 if not is_out_of_space(error):
                     raise
-                return
-            _log.info("no unencrypted copy of any item is left on this node")
+            if plain.is_gone:
+                _log.info("no unencrypted copy of any item is left on this node")
 
     def _replicas_are_encrypted(self) -> bool:
         """Whether no store, staged store or snapshot is plain. Asks for the snapshots that replace plain ones."""

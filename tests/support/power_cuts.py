@@ -8,7 +8,9 @@ import shutil
 from dataclasses import dataclass, field
 from pathlib import Path
 
+from tests.support.simulated.loop_guard import note_disk_wait
 from trizone.cluster.runtime.local_disk import LocalDisk
+from trizone.cluster.system.files import _SMALL_BYTES
 
 SECTOR = 512
 VERSIONS_MAX = 8
@@ -52,10 +54,17 @@ class WatchedFile:
         self._disk.before("truncate", self._path)
         self._file.truncate(length)
 
-    def write_back(self, _start):
+    def write_back(self, _start, _end):
         """Nothing becomes durable."""
+        note_disk_wait("write-back", self._path)
+
+    def allocate(self, length):
+        if self._file.size() or length > _SMALL_BYTES:
+            note_disk_wait("allocation", self._path)
+        self._file.allocate(length)
 
     def sync(self):
+        note_disk_wait("sync", self._path)
         self._disk.before("sync", self._path)
         self._inode.durable, self._inode.later = self._file.read_at(0, self._file.size()), []
 
@@ -85,14 +94,14 @@ class PowerCutDisk(LocalDisk):
         for path in sorted(self._stores.glob("*/*")):
             self.inode(path).observe(path)
 
-    def rename(self, source, target):
+    def rename(self, source, target, **options):
         self.before("rename", Path(source))
         if Path(source).is_dir():
             self._forget(source)
         else:
             self._unlink(target)
             self._inodes[Path(target)] = self._inodes.pop(Path(source), Inode())
-        super().rename(source, target)
+        super().rename(source, target, **options)
 
     def remove(self, path):
         self.before("remove", Path(path))
@@ -104,6 +113,7 @@ class PowerCutDisk(LocalDisk):
         super().remove_tree(path)
 
     def sync_directory(self, path):
+        note_disk_wait("sync", path)
         self.before("sync_directory", Path(path))
         self._note_names(Path(path))
 

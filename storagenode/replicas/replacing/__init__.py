@@ -3,6 +3,7 @@
 Invariants:
 - The old store stays until the new one is complete, and nothing runs between the last check and the swap. Only a
   peer's snapshot waits there for a flush or for space, and no other replacement can overtake it then.
+- The old store's checkpoint is durably revoked before the swap, in a thread, and no other begins in between.
 - The replica's log continues the new store.
 - Whatever the outcome, the store that is not in use is closed and deleted.
 

@@ -63,13 +63,15 @@ class CauseRules(NamedTuple):
     """The rules of one cause.
 
     With `locks`, it takes the lock under which a node copies one store at a time. With `ballast`, the swap may use the
-    ballast on a full disk.
+    ballast on a full disk. A `live` build only ends a copy that has followed the replica's writes, so nothing may be
+    awaited between it and the swap.
     """
 
     room: Room
     resumption: Resumption
     locks: bool
     ballast: bool
+    live: bool = False
 
 
 RULES: Final = {
@@ -81,8 +83,8 @@ RULES: Final = {
     Cause.PEER: CauseRules(Room.PART_OF_RESERVE, Resumption.INSTALL, locks=True, ballast=True),
     Cause.COMPACTION: CauseRules(Room.PART_OF_RESERVE, Resumption.SAME_ROWS, locks=True, ballast=False),
     # It frees nothing, so it must not cause a refusal of writes.
-    Cause.ENCRYPTION: CauseRules(Room.ABOVE_RESERVE, Resumption.SAME_ROWS, locks=True, ballast=False),
+    Cause.ENCRYPTION: CauseRules(Room.ABOVE_RESERVE, Resumption.SAME_ROWS, locks=True, ballast=False, live=True),
     # Clients wait from the seal until this swap, and another copy can take minutes.
-    Cause.CHILD: CauseRules(Room.PART_OF_RESERVE, Resumption.REPLAY, locks=False, ballast=False),
-    Cause.PARENT: CauseRules(Room.UNCHECKED, Resumption.NEW_MACHINE, locks=True, ballast=False),
+    Cause.CHILD: CauseRules(Room.PART_OF_RESERVE, Resumption.REPLAY, locks=False, ballast=False, live=True),
+    Cause.PARENT: CauseRules(Room.UNCHECKED, Resumption.NEW_MACHINE, locks=True, ballast=False, live=True),
 }

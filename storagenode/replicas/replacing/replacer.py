@@ -12,8 +12,8 @@ A peer's snapshot has one more step: it is *recorded* in the log before the swap
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable, Iterator
-from contextlib import contextmanager
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
+from contextlib import AsyncExitStack, asynccontextmanager, contextmanager
 from dataclasses import dataclass
 from functools import partial
 from typing import Final
@@ -26,6 +26,7 @@ from trizone.storagenode.replicas.replacing.causes import RULES, Cause, Resumpti
 from trizone.storagenode.space.disk_space import RETRY_SECONDS, DiskSpace
 from trizone.storagenode.state.partition import PartitionMachine
 from trizone.storagenode.state.writes.deduplication import STEP_IDS, IdReader
+from trizone.storagenode.storage.checkpoints.keeping import revoke_for_swap
 from trizone.storagenode.storage.snapshot_manifest import Manifest
 from trizone.storagenode.storage.store import Restoration, Staged, Store, StoreBroken, StoreFull
 
@@ -88,39 +89,43 @@ class Replacer:
     async def _build_and_swap(self, hosted: HostedReplica, replacement: Replacement) -> bool:
         if replacement.size and not has_room(self._space, replacement.cause, replacement.size):
             raise NoRoom(f"the disk has no space for a store of {replacement.size} bytes")
-        if (staged := await replacement.build()) is None:
+        async with AsyncExitStack() as until_swapped:
+            if RULES[replacement.cause].live:
+                await until_swapped.enter_async_context(self._without_checkpoint(hosted, replacement.cause))
+            if not _is_wanted(hosted, replacement) or (staged := await replacement.build()) is None:
+                return False
+            async with self._discarding(staged.restoration):
+                if replacement.manifest is not None:
+                    return await self._record_and_swap(hosted, replacement, replacement.manifest, staged)
+                return await self._catch_up_and_swap(hosted, replacement, staged)
+
+    async def _catch_up_and_swap(self, hosted: HostedReplica, replacement: Replacement, staged: Staged) -> bool:
+        """Swap in a store that was built on this node. Return whether it has passed the last check."""
+        if not _may_swap(hosted, replacement):  # the old store then keeps its checkpoint
             return False
-        try:
+        async with self._without_checkpoint(hosted, replacement.cause):
             if replacement.catch_up is not None:
                 await replacement.catch_up(staged.store)
             ids = await _read_ids(replacement, staged.store)
-            is_swapped = _passes_last_check(hosted, replacement, staged.store)
-            if is_swapped and replacement.manifest is not None:
-                is_swapped = await self._record_and_swap(hosted, replacement.manifest, staged.restoration)
-            elif is_swapped:
-                with _without_way_back(hosted, OSError, StoreError):
-                    self._swap(hosted, replacement.cause, staged.restoration)
-            if is_swapped:
-                with _without_way_back(hosted):
-                    _resume(hosted, replacement, ids)
-                replacement.on_resumed()
-            await self._executor.run(staged.restoration.discard)  # freeing a large file takes seconds
-        except BaseException:  # including cancellation: a store left open cannot be recreated
-            staged.restoration.discard()
-            raise
-        return is_swapped
+            is_allowed = partial(_passes_last_check, hosted, replacement, staged.store)
+            return await self._swap(hosted, replacement, staged.restoration, ids, is_allowed)
 
-    async def _record_and_swap(self, hosted: HostedReplica, manifest: Manifest, restoration: Restoration) -> bool:
-        """Record a peer's snapshot in the log, durably, and swap. Return whether the replica is still there."""
+    async def _record_and_swap(
+        self, hosted: HostedReplica, replacement: Replacement, manifest: Manifest, staged: Staged
+    ) -> bool:
+        """Record a peer's snapshot in the log, durably, and swap. Return whether it was still wanted."""
+        ids = await _read_ids(replacement, staged.store)
+        if not _passes_last_check(hosted, replacement, staged.store):
+            return False
         with _without_way_back(hosted):
             hosted.record_snapshot(manifest)
         await self._flusher.flushed()
         waited_s = 0.0
-        with _without_way_back(hosted):
+        with _without_way_back(hosted, HalfReplaced):
             while not hosted.dropped:
                 try:
-                    self._swap(hosted, Cause.PEER, restoration)
-                    return True
+                    async with self._without_checkpoint(hosted, replacement.cause):
+                        return await self._swap(hosted, replacement, staged.restoration, ids, lambda: True)
                 except OSError as error:
                     if not is_out_of_space(error) or waited_s >= SWAP_TIMEOUT_S:
                         raise
@@ -129,8 +134,52 @@ class Replacer:
                 waited_s += RETRY_SECONDS
         return False
 
-    def _swap(self, hosted: HostedReplica, cause: Cause, restoration: Restoration) -> None:
-        hosted.swap_store(cause, partial(swap_in, self._space, cause, restoration))
+    async def _swap(
+        self,
+        hosted: HostedReplica,
+        replacement: Replacement,
+        restoration: Restoration,
+        ids: IdReader | None,
+        is_allowed: Callable[[], bool],
+    ) -> bool:
+        """Check, swap and resume in one turn of the event loop, which is repeated if it needs the ballast."""
+
+        def attempt() -> bool:
+            if hosted.dropped or not is_allowed():
+                return False
+            with _without_way_back(hosted, OSError, StoreError):
+                hosted.swap_store(replacement.cause, restoration.swap)
+            with _without_way_back(hosted):
+                _resume(hosted, replacement, ids)
+            replacement.on_resumed()
+            return True
+
+        if RULES[replacement.cause].ballast:
+            return await self._space.write_on_loop(self._executor, attempt)
+        return attempt()
+
+    @asynccontextmanager
+    async def _without_checkpoint(self, hosted: HostedReplica, cause: Cause) -> AsyncIterator[None]:
+        """Revoke the old store's checkpoint, and let none begin during the block. Without one, await nothing."""
+        if (checkpoints := hosted.store.checkpoints) is None:
+            yield
+            return
+        with checkpoints.suspended():
+            if checkpoints.is_pinning:
+                revoke = partial(revoke_for_swap, checkpoints)
+                with_ballast = partial(self._space.write_metadata, revoke)
+                await self._executor.run(with_ballast if RULES[cause].ballast else revoke)
+            yield
+
+    @asynccontextmanager
+    async def _discarding(self, restoration: Restoration) -> AsyncIterator[None]:
+        """Delete the store that is left over after the block, in a thread: freeing a large file takes seconds."""
+        try:
+            yield
+            await self._executor.run(restoration.discard)
+        except BaseException:  # including cancellation: a store left open cannot be recreated
+            restoration.discard()
+            raise
 
 
 @contextmanager
@@ -152,14 +201,6 @@ def has_room(space: DiskSpace, cause: Cause, size: int, *, freed: int = 0) -> bo
     return room is Room.ALL and size <= space.free + freed
 
 
-def swap_in(space: DiskSpace, cause: Cause, restoration: Restoration, store: Store) -> None:
-    """Give `store` the new contents. A start calls this directly, since it has no running replica yet."""
-    if RULES[cause].ballast:
-        space.write_metadata(partial(restoration.swap, store))
-    else:
-        restoration.swap(store)
-
-
 def _is_wanted(hosted: HostedReplica, replacement: Replacement) -> bool:
     """Return whether the replacement may go on.
 
@@ -170,9 +211,13 @@ def _is_wanted(hosted: HostedReplica, replacement: Replacement) -> bool:
     return not (hosted.dropped or would_hide_damage) and replacement.is_wanted()
 
 
+def _may_swap(hosted: HostedReplica, replacement: Replacement) -> bool:
+    return hosted.store_state.may_swap(replacement.cause) and _is_wanted(hosted, replacement)
+
+
 def _passes_last_check(hosted: HostedReplica, replacement: Replacement, new: Store) -> bool:
     """Return whether the swap is still allowed and wanted, and the replica can go on from the new store's position."""
-    if not (hosted.store_state.may_swap(replacement.cause) and _is_wanted(hosted, replacement)):
+    if not _may_swap(hosted, replacement):
         return False
     if RULES[replacement.cause].resumption in (Resumption.SAME_ROWS, Resumption.NEW_MACHINE):
         return new.applied().position == hosted.store.applied().position

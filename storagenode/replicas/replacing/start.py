@@ -13,9 +13,7 @@ from math import inf
 from trizone.storagenode.core.log_errors import LogBroken, LogCorrupt
 from trizone.storagenode.log.node_log import RecoveredReplica
 from trizone.storagenode.replicas.replacing.causes import Cause
-from trizone.storagenode.replicas.replacing.replacer import swap_in
 from trizone.storagenode.replicas.replacing.start_plan import OnDisk, StartPlan, plan_start
-from trizone.storagenode.space.disk_space import DiskSpace
 from trizone.storagenode.storage.snapshot_folder import Snapshot, SnapshotFolder
 from trizone.storagenode.storage.snapshot_recovery import reject_snapshot
 from trizone.storagenode.storage.store import Restoration, Store, StoreBroken, StoreError, Stores
@@ -26,10 +24,9 @@ _log = logging.getLogger(__name__)
 class StoreStarter:
     """Restores stores of `budget_bytes` in all, and leaves the others to `upkeep.restoring`."""
 
-    def __init__(self, stores: Stores, folder: SnapshotFolder, space: DiskSpace, budget_bytes: int) -> None:
+    def __init__(self, stores: Stores, folder: SnapshotFolder, budget_bytes: int) -> None:
         self._stores = stores
         self._folder = folder
-        self._space = space
         self._budget_bytes = budget_bytes
 
     def start(self, found: RecoveredReplica, first_position: int, *, is_urgent: bool) -> tuple[Store, StartPlan]:
@@ -87,7 +84,7 @@ class StoreStarter:
             try:
                 if not self._unpack(snapshot, restoration):
                     return False
-                swap_in(self._space, Cause.START, restoration, store)
+                restoration.swap(store)
             finally:
                 restoration.discard()
         except (StoreError, OSError) as error:

@@ -17,8 +17,8 @@ from contextlib import closing, contextmanager
 from functools import partial
 from typing import Protocol
 
-from trizone.cluster.runtime.disk import Disk
-from trizone.storagenode.core.store_errors import StoreBroken, StoreFull, is_out_of_space
+from trizone.cluster.runtime.disk import Disk, File
+from trizone.storagenode.core.store_errors import StoreBroken, StoreError, StoreFull, is_out_of_space
 from trizone.storagenode.storage.checkpoints.pages import DATA_FILE, Meta, freed_pages, read_meta
 from trizone.storagenode.storage.checkpoints.record import describe, read_record, remove_record, write_record
 
@@ -48,6 +48,8 @@ class Checkpoints:
         self.recorded = 0
         """The id of the transaction whose record is durable, or 0."""
         self.taken = 0
+        self.has_loaded = False
+        """Set by the store when it writes a block of a bulk load, until the next `write_back`."""
         self.delays_resize = False
         """Set by the environment while it puts off growing its memory map, which ends the pin and so needs a sync."""
         self._disk, self._folder, self._page_bytes = disk, folder, page_bytes
@@ -59,6 +61,7 @@ class Checkpoints:
         self._freed: dict[int, int] = {}  # by pinned transaction: the pages that were freed since
         self._counted_to = 0  # the last transaction that `_freed` includes
         self._synced_bytes = 0  # the file's size at its last sync
+        self._suspensions = 0
         self._names_are_durable = False
         self._failure: StoreBroken | None = None
 
@@ -71,6 +74,25 @@ class Checkpoints:
     def is_pinning(self) -> bool:
         """Whether writes keep old pages from being reused."""
         return self._pin is not None or self._next is not None
+
+    @property
+    def pins_old_state(self) -> bool:
+        """Whether a revocation would free pages, and is needed before the map can grow."""
+        return self.is_pinning and not self.is_current
+
+    @property
+    def may_begin(self) -> bool:
+        """Whether checkpoints are not `suspended`."""
+        return not self._suspensions
+
+    @contextmanager
+    def suspended(self) -> Iterator[None]:
+        """Have the node begin no checkpoint during the block. One would wait for a revocation, and then undo it."""
+        self._suspensions += 1
+        try:
+            yield
+        finally:
+            self._suspensions -= 1
 
     def resume(self) -> None:
         """Protect or replace the record of an earlier process, whose pin is gone. Call it before the first write."""
@@ -124,13 +146,24 @@ class Checkpoints:
                 if previous is not pin:
                     (previous if self._pin is pin else pin).abort()
 
+    def write_back(self) -> None:
+        """Send the file's unsynced pages to the disk gradually. It blocks, in any thread."""
+        self.has_loaded = False
+        with self._sending() as data:
+            data.write_back(0, data.size())
+
     def _sync_file(self) -> None:
-        """Sync through a descriptor of its own, because py-lmdb would hold up resizes and the closing meanwhile."""
+        with self._sending() as data:
+            start, self._synced_bytes = self._synced_bytes, data.size()
+            data.write_back(start, self._synced_bytes)
+            data.sync()
+
+    @contextmanager
+    def _sending(self) -> Iterator[File]:
+        """Open the file for a sync. Through its own descriptor, py-lmdb would hold up resizes and the closing."""
         with _errors(), closing(self._disk.open(f"{self._folder}/{DATA_FILE}")) as data:
             try:
-                data.write_back(self._synced_bytes)
-                self._synced_bytes = data.size()
-                data.sync()
+                yield data
             except OSError as error:  # even for lack of space: the kernel may have dropped the pages, and says so once
                 self._failure = StoreBroken(str(error))
                 raise self._failure from error
@@ -236,6 +269,18 @@ class Checkpoints:
         except StoreBroken as error:
             self._failure = error
             raise
+
+
+def revoke_for_swap(checkpoints: Checkpoints | None) -> None:
+    """Revoke the checkpoint of a file that is to be replaced, or a power cut could pair its record with the new file.
+
+    Raises OSError, as the other steps of a swap do.
+    """
+    try:
+        if checkpoints is not None:
+            checkpoints.revoke()
+    except StoreError as error:
+        raise error.__cause__ or error from None
 
 
 @contextmanager

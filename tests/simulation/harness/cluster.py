@@ -30,7 +30,7 @@ from tests.support.power_cuts import PowerCutDisk
 from tests.support.simulated.disk import SimulatedDisk
 from tests.support.simulated.machine import CutShort, SeededRandom, SimulatedClock, SimulatedExecutor, Slowness
 from tests.support.simulated.objects import MemoryObjectStorage
-from tests.support.simulated.process import Process
+from tests.support.simulated.process import Process, current_process
 from tests.support.simulated.stores import MemoryStores
 from tests.support.waiting import until
 from trizone.api.http.messages import HttpRequest, HttpResponse
@@ -209,6 +209,7 @@ class NodeMember(Member):
     async def _live(self, node: StorageNode) -> None:
         try:
             await node.start()
+            current_process().guards_loop = True
             await node.run()
             self.closed_cleanly = True
         except Exception as error:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from contextlib import closing
 from itertools import islice
 
+from tests.support.simulated.loop_guard import note_disk_wait
 from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.checkpoints.schedule import Schedule
 from trizone.storagenode.storage.integrity.verified_reads import rows_from
@@ -42,6 +43,7 @@ class WatchedStores(LmdbStores):
         sync, path = store.sync, f"{self._path(partition, replica)}/data.mdb"
 
         def watched() -> None:
+            note_disk_wait("sync", path)
             sync()
             if self._disk.exists(path):
                 self._disk.note_synced(path)

@@ -13,6 +13,7 @@ from dataclasses import dataclass, field
 from random import Random
 from typing import Final, TypeAlias
 
+from tests.support.simulated.loop_guard import note_disk_wait
 from trizone.cluster.runtime.disk import Volume
 
 SECTOR: Final = 512
@@ -77,8 +78,9 @@ class SimulatedFile:
         self._disk.check("read", self._path)
         return bytes(self._inode.data[offset : offset + length])
 
-    def write_back(self, _start: int) -> None:
+    def write_back(self, _start: int, _end: int) -> None:
         """Nothing becomes durable."""
+        note_disk_wait("write-back", self._path)
         self._check_open()
 
     def sync(self) -> None:
@@ -283,6 +285,8 @@ class SimulatedDisk:
 
     def check(self, operation: str, path: str) -> None:
         """Raise what `fault` wants raised."""
+        if operation in ("sync", "allocate"):
+            note_disk_wait(operation, path)
         error = self.fault(operation, path) if self.fault is not None else None
         if error is not None:
             raise error

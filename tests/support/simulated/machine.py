@@ -9,6 +9,7 @@ from contextlib import contextmanager, suppress
 from random import Random
 from typing import TypeVar
 
+from tests.support.simulated.loop_guard import off_the_loop
 from trizone.cluster.runtime.clock import SoleClock
 
 T = TypeVar("T")
@@ -99,7 +100,8 @@ class SimulatedExecutor:
         await self._slowness.wait()
         await self._moves.wait()
         try:
-            return function()
+            with off_the_loop():
+                return function()
         except CutShort:
             await asyncio.Event().wait()
             raise

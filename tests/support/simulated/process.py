@@ -32,6 +32,8 @@ class Process:
         """While it works: the callbacks that wait for that to end."""
         self.cpu_s = 0.0
         """The virtual time for which it has worked."""
+        self.guards_loop = False
+        """Whether its event loop must not wait for the disk (`loop_guard.py`)."""
         self.failed = failed
         self._held: list[asyncio.Handle] = []
         self._tasks: dict[asyncio.Task[Any], None] = {}

@@ -21,6 +21,8 @@ from trizone.dynamo.checksum import crc32
 
 FREE_SHARE: Final = 0.25
 """A file grows only while it is below this share of the free space, since its rows will soon need space in stores."""
+WRITE_BACK_BYTES: Final = 2 << 20
+"""A file is sent to the disk in such pieces. The kernel would send all of it at once, ahead of the log's syncs."""
 
 _log = logging.getLogger(__name__)
 
@@ -68,6 +70,7 @@ class ScratchFile:
         self._path = f"{scratch.folder}/trizone-sort-{scratch.random.bytes(16).hex()}"
         self._file: File | None = None
         self._size = 0
+        self._sent_bytes = 0  # how much of the file was written back
         self._is_closed = False
         self._lock = threading.Lock()  # the thread of a cancelled call must not use a closed descriptor's number
 
@@ -108,7 +111,11 @@ class ScratchFile:
         if self._size + len(data) > room * FREE_SHARE:
             raise OSError(errno.ENOSPC, f"{scratch.folder} has too little free space for sorting")
         with self._lock:
-            self._open().write_at(self._size, data)
+            file, end = self._open(), self._size + len(data)
+            file.write_at(self._size, data)
+            if end - self._sent_bytes >= WRITE_BACK_BYTES:
+                file.write_back(self._sent_bytes, end)
+                self._sent_bytes = end
 
     def _read(self, extents: Sequence[Extent]) -> list[bytes]:
         with self._lock:

@@ -107,7 +107,7 @@ class FolderStore:
             with temporary.open("xb") as file:
                 file.write(data)
                 file.flush()
-                write_back(file.fileno())
+                write_back(file.fileno(), 0, len(data))
                 sync_file(file.fileno())
                 status = os.fstat(file.fileno())
             temporary.replace(path)

@@ -35,12 +35,7 @@ class Ballast:
         """Bytes in the file after the last call."""
         self._disk = disk
         self._path = f"{folder}/{FILE_NAME}"
-        self._lock = threading.Lock()
-
-    @property
-    def busy(self) -> bool:
-        """Whether a call would have to wait for another one."""
-        return self._lock.locked()
+        self._lock = threading.RLock()
 
     def fill(self) -> None:
         """Create the file, or grow it towards its full size."""
@@ -48,37 +43,51 @@ class Ballast:
             self._grow(self.size)
 
     def run(self, write: Callable[[], object], lacks_space: Callable[[Exception], bool], pieces: int = PIECES) -> None:
-        """Run `write`, and while it fails for lack of space, free one more piece of the file and run it again.
-
-        The first try frees nothing, and the last everything. Freeing goes by pieces because another program may take
-        the space.
-        """
-        for kept in range(pieces, -1, -1):
-            keep = self.size * kept // pieces
-            if kept < pieces and 0 < self.held <= keep:
-                continue  # this piece is used up
+        """Run `write`, and while it fails for lack of space, free one more piece of the file and run it again."""
+        for keep in self.steps(pieces):
             try:
-                with self.borrow(keep) if kept < pieces else nullcontext():
+                with nullcontext() if keep is None else self.borrow(keep):
                     write()
                 return
             except Exception as error:
-                if not kept or not lacks_space(error):
+                if keep == 0 or not lacks_space(error):
                     raise
+
+    def steps(self, pieces: int = PIECES) -> Iterator[int | None]:
+        """Yield the bytes to keep for each try of a write: None for the first, which frees nothing, and 0 for the last.
+
+        Freeing goes by pieces because another program may take the space.
+        """
+        yield None
+        for kept in reversed(range(pieces)):
+            keep = self.size * kept // pieces
+            if not 0 < self.held <= keep:  # or this piece is used up
+                yield keep
 
     @contextmanager
     def borrow(self, keep: int = 0) -> Iterator[None]:
         """Free all but `keep` bytes for the block, then take back what is left before other writers use it up."""
         with self._lock:
-            before = 0
-            with suppress(OSError), closing(self._disk.open(self._path)) as file:
-                before = file.size()
-                file.truncate(min(before, keep))
-                file.sync()  # a journalling file system reuses blocks only after it has committed their release
+            before = self.release(keep)
             try:
                 yield
             finally:
-                if before:
-                    self._grow(before)
+                self.take_back(before)
+
+    def release(self, keep: int) -> int:
+        """Free all but `keep` bytes, and return the size that the file had."""
+        before = 0
+        with self._lock, suppress(OSError), closing(self._disk.open(self._path)) as file:
+            before = file.size()
+            file.truncate(min(before, keep))
+            file.sync()  # a journalling file system reuses blocks only after it has committed their release
+        return before
+
+    def take_back(self, before: int) -> None:
+        """Grow towards the size that `release` has returned."""
+        with self._lock:
+            if before:
+                self._grow(before)
 
     def _grow(self, target: int) -> None:
         with suppress(OSError), closing(self._disk.open(self._path, create=True)) as file:

@@ -35,8 +35,8 @@ class File(Protocol):
         """Make all writes durable (fdatasync). After an OSError the written data cannot be trusted."""
         ...
 
-    def write_back(self, start: int) -> None:
-        """Prepare a large sync of the bytes from `start` on, so that it delays others less. Fails as `sync` does."""
+    def write_back(self, start: int, end: int) -> None:
+        """Send these bytes to the disk gradually, without making them durable. Fails as `sync` does."""
         ...
 
     def size(self) -> int:
@@ -75,8 +75,8 @@ class Disk(Protocol):
         """Create a folder and its parents; no error if it is there."""
         ...
 
-    def rename(self, source: str, target: str) -> None:
-        """Move a file or folder, replacing a file of the target name."""
+    def rename(self, source: str, target: str, *, is_unsynced: bool = False) -> None:
+        """Move a file or folder, replacing a file of the target name. A file that `is_unsynced` is not flushed."""
         ...
 
     def remove(self, path: str) -> None:

@@ -7,6 +7,7 @@ from typing import Final
 
 from trizone.cluster.runtime.disk import Disk
 
+LOCK_FILE: Final = "lock.mdb"
 LOCK_BYTES: Final = 8192
 """The size that LMDB gives the file for its default of 126 readers."""
 
@@ -16,5 +17,5 @@ def allocate_lock_file(disk: Disk, path: str, *, is_file: bool = False) -> None:
 
     `is_file` says that the environment is a single file and not a folder.
     """
-    with closing(disk.open(f"{path}-lock" if is_file else f"{path}/lock.mdb", create=True)) as file:
+    with closing(disk.open(f"{path}-lock" if is_file else f"{path}/{LOCK_FILE}", create=True)) as file:
         file.allocate(LOCK_BYTES)

@@ -9,7 +9,14 @@ import uuid
 from collections.abc import Callable
 
 from trizone.cluster.runtime.disk import Volume
-from trizone.cluster.system.files import FINDER_FILE, allocate, mount_id, sync_data, sync_directory
+from trizone.cluster.system.files import (
+    FINDER_FILE,
+    allocate,
+    mount_id,
+    replace_without_flush,
+    sync_data,
+    sync_directory,
+)
 from trizone.cluster.system.kernel import kernel_boot_id
 from trizone.cluster.system.write_back import write_back
 
@@ -48,9 +55,9 @@ class LocalFile:
         """Make the content and the length durable."""
         sync_data(self._descriptor)
 
-    def write_back(self, start: int) -> None:
-        """Send the pages from `start` on to the disk in slices."""
-        write_back(self._descriptor, start)
+    def write_back(self, start: int, end: int) -> None:
+        """Send these bytes to the disk in slices."""
+        write_back(self._descriptor, start, end)
 
     def size(self) -> int:
         """Length in bytes."""
@@ -103,9 +110,12 @@ class LocalDisk:
             self.before_creating()
         os.makedirs(path, mode=0o700, exist_ok=True)
 
-    def rename(self, source: str, target: str) -> None:
-        """Move a file or folder, replacing a file of the target name."""
-        os.replace(source, target)
+    def rename(self, source: str, target: str, *, is_unsynced: bool = False) -> None:
+        """Move a file or folder, replacing a file of the target name. A file that `is_unsynced` is not flushed."""
+        if is_unsynced:
+            replace_without_flush(source, target)
+        else:
+            os.replace(source, target)
 
     def remove(self, path: str) -> None:
         """Remove a file."""
@@ -148,6 +158,9 @@ class UnsyncedFile(LocalFile):
 
     def sync(self) -> None:
         """Nothing: the operating system has the data."""
+
+    def write_back(self, start: int, end: int) -> None:
+        """Nothing: there is no sync that these pages could delay."""
 
 
 class UnsyncedDisk(LocalDisk):

@@ -10,7 +10,7 @@ from array import array
 from contextlib import suppress
 from pathlib import Path
 
-from trizone.cluster.system.kernel import boot_session
+from trizone.cluster.system.kernel import boot_session, c_function
 
 MEMORY_FOLDER = Path("/dev/shm")
 """A file system in memory. macOS has none."""
@@ -21,10 +21,13 @@ _FULL_SYNC: int | None = getattr(fcntl, "F_FULLFSYNC", None)
 _UNSUPPORTED = (errno.ENOTSUP, errno.EOPNOTSUPP, errno.EINVAL, errno.ENOTTY)
 # From linux/fs.h, for 64-bit x86, ARM and RISC-V.
 _FS_IOC_GETFLAGS, _FS_IOC_SETFLAGS, _FS_NOCOW_FL = 0x80086601, 0x40086602, 0x00800000
+_AT_FDCWD, _RENAME_EXCHANGE = -100, 2
 # From sys/fcntl.h of macOS.
 _F_PREALLOCATE, _F_ALLOCATEALL, _F_PEOFPOSMODE = 42, 4, 3
 _FSTORE = struct.Struct("Iiqqq")  # flags, position mode, offset, length, bytes allocated
 _ZEROS_BYTES = 1 << 20
+_SMALL_BYTES = 8 << 10
+"""A new file up to this size is filled with zeros. That reserves its space too, without waiting for the disk."""
 _ADVICE_BYTES = 128 << 10
 """Linux cuts advice off at the device's readahead, which is at least this by default."""
 
@@ -69,15 +72,22 @@ def _control(descriptor: int, command: int, argument: bytes | int = 0) -> bool:
 def allocate(descriptor: int, length: int) -> None:
     """Grow a file to `length` with zeros that have their space on the disk. Never shrinks it."""
     size = os.fstat(descriptor).st_size
-    if hasattr(os, "posix_fallocate"):
-        if not size:
-            _disable_copy_on_write(descriptor)
+    has_fallocate = hasattr(os, "posix_fallocate")
+    if has_fallocate and not size:
+        _disable_copy_on_write(descriptor)
+    if not size and length <= _SMALL_BYTES:
+        _append_zeros(descriptor, size, length)
+    elif has_fallocate:
         os.posix_fallocate(descriptor, 0, length)
     elif size < length and _preallocate(descriptor, length - size):
         os.ftruncate(descriptor, length)
     else:
-        while size < length:
-            size += os.pwrite(descriptor, bytes(min(_ZEROS_BYTES, length - size)), size)
+        _append_zeros(descriptor, size, length)
+
+
+def _append_zeros(descriptor: int, size: int, length: int) -> None:
+    while size < length:
+        size += os.pwrite(descriptor, bytes(min(_ZEROS_BYTES, length - size)), size)
 
 
 def _preallocate(descriptor: int, more: int) -> bool:
@@ -95,15 +105,29 @@ def _disable_copy_on_write(descriptor: int) -> None:
 
 
 def cache_single_pages(descriptor: int, start: int, end: int) -> None:
-    """Allocate a file from `start` to `end`, and have Linux cache each of those pages by itself.
+    """Extend a file to `end`, and have Linux cache each page from `start` on by itself. Only for its one writer.
 
-    Nothing is written or cut off. Pages that are read on advice never form a large folio, a group of pages that the
-    kernel caches as one.
+    Nothing is written, allocated or cut off. Pages that are read on advice never form a large folio, a group of pages
+    that the kernel caches as one.
     """
     if hasattr(os, "posix_fadvise"):
-        os.posix_fallocate(descriptor, start, end - start)
+        if os.fstat(descriptor).st_size < end:
+            os.ftruncate(descriptor, end)
         for offset in range(start, end, _ADVICE_BYTES):
             os.posix_fadvise(descriptor, offset, _ADVICE_BYTES, os.POSIX_FADV_WILLNEED)
+
+
+def replace_without_flush(source: str, target: str) -> None:
+    """Replace one file by another atomically. If the old one cannot be removed, it may remain as `source`.
+
+    A plain rename would have ext4 send all unsynced pages of `source` to the disk first. An exchange does not.
+    """
+    exchange = c_function("renameat2")
+    if exchange is None or exchange(_AT_FDCWD, os.fsencode(source), _AT_FDCWD, os.fsencode(target), _RENAME_EXCHANGE):
+        os.replace(source, target)  # there is no target, or no support; any other error happens again
+        return
+    with suppress(OSError):
+        os.unlink(source)
 
 
 def large_pipe(size: int) -> tuple[int, int]:

@@ -1,12 +1,14 @@
-"""Sends a file's unsynced pages to the disk in slices, ahead of its sync.
+"""Sends a file's unsynced pages to the disk in slices, during a bulk load or ahead of its sync.
 
-A sync queues all of them at once, and the log's next sync waits behind them: for 200 ms behind 100 MB.
+A sync queues all of them at once, and so does the kernel when they are old. The log's next sync waits behind them: for
+200 ms behind 100 MB.
 """
 
 from __future__ import annotations
 
 import ctypes
 import errno
+import math
 import os
 from typing import Final
 
@@ -22,16 +24,16 @@ _UNSUPPORTED: Final = (errno.ENOSYS, errno.EPERM, errno.EINVAL, errno.ESPIPE, er
 _sync_file_range = c_function("sync_file_range")
 
 
-def write_back(descriptor: int, start: int = 0) -> None:
-    """Write the pages from `start` on, if the system can. This blocks, and makes nothing durable.
+def write_back(descriptor: int, start: int, end: int) -> None:
+    """Write the pages from `start` to `end`, if the system can. This blocks, and makes nothing durable.
 
     Treat an OSError as that of a sync, because the sync that follows would not report it again.
     """
     if _sync_file_range is None:
         return
-    end = os.fstat(descriptor).st_size
-    length = max(SLICE_BYTES, (end - start) // SLICES_MAX)
-    for offset in range(start, end - length, length):  # the sync itself takes the last slice
+    step = max(SLICE_BYTES, math.ceil((end - start) / SLICES_MAX))
+    for offset in range(start, end, step):
+        length = min(step, end - offset)
         if _sync_file_range(descriptor, ctypes.c_int64(offset), ctypes.c_int64(length), _WRITE_AND_WAIT):
             code = ctypes.get_errno()
             if code in _UNSUPPORTED:

@@ -5,7 +5,7 @@ from random import Random
 import pytest
 
 from tests.support.builders.router import unhindered_steps
-from tests.support.simulated.disk import SimulatedDisk
+from tests.support.simulated.disk import SimulatedDisk, SimulatedFile
 from tests.support.simulated.machine import SeededRandom
 from tests.support.simulated.virtual_loop import run_virtual
 from trizone.cluster.blocks import sorter as sorting
@@ -132,3 +132,14 @@ def test_a_damaged_file_is_an_error_and_never_a_wrong_row(encrypted):
             await pages_of(sorter)
 
     run_virtual(main())
+
+
+def test_a_file_is_written_back_in_adjacent_pieces_while_it_grows(monkeypatch):
+    pieces = []
+    monkeypatch.setattr("trizone.cluster.blocks.scratch.WRITE_BACK_BYTES", 5000)
+    monkeypatch.setattr(SimulatedFile, "write_back", lambda _, start, end: pieces.append((start, end)))
+    sort(scratch_on(SimulatedDisk()), rows_of(Random(1), 700, 1 << 30))
+    starts, ends = zip(*pieces, strict=True)
+    assert starts == (0, *ends[:-1])
+    assert len(pieces) > 2
+    assert all(5000 <= end - start < 10_000 for start, end in pieces)

@@ -36,18 +36,18 @@ def test_the_kernel_accepts_a_bounded_number_of_adjacent_slices(file, monkeypatc
 
     monkeypatch.setattr(module, "_sync_file_range", noted)
     file.truncate(size)
-    write_back(file.fileno(), 4096)
+    write_back(file.fileno(), 4096, size)
     assert 1 < len(slices) <= SLICES_MAX
     assert slices[0].start == 4096
     assert all(one.stop == following.start for one, following in pairwise(slices))
-    assert size - slices[-1].stop <= len(slices[-1])
+    assert slices[-1].stop == size
 
 
 @pytest.mark.parametrize("code", [errno.EIO, errno.ENOSPC])
 def test_a_missing_call_is_passed_over_but_a_disks_error_is_raised(file, monkeypatch, code):
     for missing in (None, failing(errno.ENOSYS)):
         monkeypatch.setattr(module, "_sync_file_range", missing)
-        write_back(file.fileno())
+        write_back(file.fileno(), 0, 4096)
     monkeypatch.setattr(module, "_sync_file_range", failing(code))
     with pytest.raises(OSError, match=f"Errno {code}"):
-        write_back(file.fileno())
+        write_back(file.fileno(), 0, 4096)

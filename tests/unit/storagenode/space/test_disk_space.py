@@ -7,11 +7,13 @@ from random import Random
 
 import pytest
 
-from tests.support.builders.node import LoneNode
+from tests.support.builders.node import LoneNode, receive
+from tests.support.samples.partition import leader_with_an_item
 from tests.support.simulated.disk import SimulatedDisk
 from tests.support.simulated.machine import SimulatedClock, SimulatedExecutor
 from tests.support.simulated.stores import MemoryStores
 from tests.support.simulated.virtual_loop import run_virtual
+from tests.support.simulated.virtual_time import in_virtual_time
 from trizone.cluster.runtime.ballast import Ballast
 from trizone.cluster.runtime.local_disk import LocalDisk
 from trizone.cluster.settings import StorageNodeSettings
@@ -19,7 +21,6 @@ from trizone.storagenode.core.log_errors import LogBroken
 from trizone.storagenode.space.disk_space import DiskSpace
 from trizone.storagenode.starting import when_there_is_room
 from trizone.storagenode.storage import stop_files
-from trizone.storagenode.storage.single_pages import RoomAhead
 from trizone.storagenode.storage.trash import Trash
 
 BLOCK = 4096
@@ -132,14 +133,6 @@ async def test_a_failed_start_blames_the_disk_only_for_its_own_errors(number, ad
         await when_there_is_room(start, lambda: None, node.parts.executor, node.space, node.disk, node.settings.data)
 
 
-def test_a_store_writes_nothing_ahead_on_a_nearly_full_disk(tmp_path, monkeypatch):
-    path = tmp_path / "data.mdb"
-    path.write_bytes(bytes(2 << 20))
-    monkeypatch.setattr(LocalDisk, "free", lambda *_: 16 << 20)
-    RoomAhead(str(path)).keep(2 << 20)
-    assert path.stat().st_size == 2 << 20
-
-
 @pytest.mark.parametrize(
     ("capacity", "segment_bytes", "log_is_short", "ample"),
     [
@@ -159,3 +152,14 @@ async def test_space_is_ample_with_a_gibibyte_to_spare_and_the_largest_ballast(
     space.ballast.fill()
     space.measure(log_is_short=log_is_short)
     assert space.is_ample() == ample
+
+
+@in_virtual_time
+async def test_a_follower_leaves_the_lent_ballast_to_its_borrower():
+    node = LoneNode()
+    hosted = node.follower()
+    async with node.space.lend_ballast(node.parts.executor, 0):
+        receive(hosted, *[entry.payload for entry in leader_with_an_item().log[1:]])
+        assert hosted.store.applied().position == 0
+    await node.run_for(1)
+    assert hosted.store.applied().position == hosted.replica.last_position

@@ -10,14 +10,15 @@ from unittest.mock import Mock, patch
 
 import pytest
 
-from tests.support.power_cuts import PowerCutDisk
+from tests.support.power_cuts import PowerCutDisk, WatchedFile
 from tests.support.simulated.disk import SimulatedDisk
 from tests.support.simulated.machine import SeededRandom
 from tests.unit.storagenode.storage.stores import put
 from trizone.storagenode.core.identity import accept_loss, start_identity
+from trizone.storagenode.core.store_errors import MapFull
 from trizone.storagenode.storage.checkpoints.schedule import CheckpointStep, Schedule, Unsaved
 from trizone.storagenode.storage.lmdb_stores import LmdbStores
-from trizone.storagenode.storage.store import StoreBroken, StoreFull
+from trizone.storagenode.storage.store import StoreBroken
 
 MIB = 1 << 20
 PAGE = os.sysconf("SC_PAGE_SIZE")
@@ -85,19 +86,24 @@ def test_no_write_syncs_for_a_resize_which_waits_for_a_revocation_instead(disk, 
     assert (checkpoints.delays_resize, environment.map_bytes) == (False, wanted)
 
 
-def test_a_write_without_space_takes_the_pinned_pages(store):
-    overwrite(store, 20)
-    environment = store._environment
-    write = environment._write
+def test_a_full_map_grows_only_once_the_caller_has_revoked_an_older_checkpoint(disk, store):
+    store._environment._resize(8 * store.space().file)
+    overwrite(store, 1)
+    value = bytes(store._environment.map_bytes)
+    with patch.object(disk, "before", side_effect=AssertionError), pytest.raises(MapFull):
+        put(store, large=value)
+    assert (store.checkpoints.is_pinning, store.checkpoints.delays_resize) == (True, True)
+    store.checkpoints.revoke()
+    with patch.object(disk, "before", side_effect=AssertionError):
+        put(store, large=value)
+    assert store.get(b"large") == value
 
-    def needs_old_pages(*given):
-        if store.checkpoints.is_pinning:
-            raise StoreFull("no space")
-        return write(*given)
 
-    with patch.object(environment, "_write", needs_old_pages):
-        put(store, new=bytes(40))
-    assert store.get(b"new") == bytes(40)
+def test_a_failed_write_back_counts_as_a_failed_sync(store):
+    with patch.object(WatchedFile, "write_back", side_effect=OSError(errno.ENOSPC, "full")), pytest.raises(StoreBroken):
+        store.checkpoints.write_back()
+    with pytest.raises(StoreBroken):
+        store.checkpoints.begin()()
 
 
 @pytest.mark.parametrize("name", ["data.mdb", "checkpoint"])

@@ -12,9 +12,7 @@ import lmdb
 import pytest
 
 from tests.support.simulated.disk import SimulatedDisk
-from tests.support.simulated.machine import SimulatedClock
 from tests.support.simulated.stores import MemoryStores
-from trizone.cluster.settings import StorageNodeSettings
 from trizone.replication.effects import HardState
 from trizone.replication.log import Log
 from trizone.replication.membership import Membership
@@ -23,7 +21,6 @@ from trizone.replication.timing import Timing
 from trizone.storagenode.core.log_errors import LogBroken, LogCorrupt
 from trizone.storagenode.log.node_log import RecoveredReplica
 from trizone.storagenode.replicas.replacing.start import StoreStarter
-from trizone.storagenode.space.disk_space import DiskSpace
 from trizone.storagenode.storage.lmdb_environment import _lmdb_errors
 from trizone.storagenode.storage.snapshot_folder import SnapshotFolder
 from trizone.storagenode.storage.snapshot_manifest import Manifest
@@ -78,8 +75,7 @@ def recover(
     if applied:
         store.write(WriteBatch(Applied(applied, 2)))
     summary = log_summary(found)
-    settings = StorageNodeSettings(cluster_id="c", name="n", zone="z", data="data")
-    starter = StoreStarter(stores, folder, DiskSpace(settings, SimulatedDisk(), stores, SimulatedClock()), 0)
+    starter = StoreStarter(stores, folder, 0)
     store, _ = starter.start(found, summary.first_position, is_urgent=True)
     replica = Replica(
         replica=REPLICA,

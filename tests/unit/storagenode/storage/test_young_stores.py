@@ -45,7 +45,7 @@ def test_it_stays_in_memory_while_the_disk_is_full(stores):
     put(store, a=b"1")
     with patch.object(Environment, "write", side_effect=StoreFull("full")), pytest.raises(StoreFull):
         store.persist()
-    with patch("os.posix_fallocate", side_effect=OSError(errno.ENOSPC, "full")), pytest.raises(StoreFull):
+    with patch("os.pwrite", side_effect=OSError(errno.ENOSPC, "full")), pytest.raises(StoreFull):
         store.persist()
     put(store, b=b"2")
     store.persist()

@@ -1,0 +1,69 @@
+"""Makes room for the committed entries that a full store has refused, while the event loop goes on.
+
+The replica's queue is paused meanwhile. A *checkpoint* keeps a store from reusing its old pages, and its map from
+growing. The *ballast* is a file that reserves disk space for such emergencies. Giving up either takes a sync.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from typing import Protocol
+
+from trizone.cluster.runtime.executor import BlockingExecutor
+from trizone.replication.replica import Replica
+from trizone.storagenode.core.store_errors import StoreBroken, StoreFull
+from trizone.storagenode.replicas.apply_queue import ApplyQueue, RoomSearch
+from trizone.storagenode.space.disk_space import RETRY_SECONDS, DiskSpace
+from trizone.storagenode.storage.store import Store
+
+
+class PausedReplica(Protocol):
+    """The part of `HostedReplica` that is used here."""
+
+    applying: ApplyQueue
+    replica: Replica
+    store: Store
+
+    def touch(self) -> None:
+        """Have the replica's state reported."""
+        ...
+
+
+async def make_room(hosted: PausedReplica, space: DiskSpace, executor: BlockingExecutor) -> None:
+    """Try each remedy in turn, until the store takes the replica's entries or they are discarded."""
+    queue = hosted.applying
+    while queue.is_refused:
+        await _retry_without_checkpoint(hosted, space, executor)
+        if queue.is_refused and hosted.replica.role == "leader":
+            await _retry_with_ballast(hosted, space, executor)
+        if queue.is_refused:
+            queue.room_search = RoomSearch.WAITING
+            hosted.touch()
+            await asyncio.sleep(RETRY_SECONDS)
+            queue.retry()
+    queue.room_search = None
+
+
+async def _retry_without_checkpoint(hosted: PausedReplica, space: DiskSpace, executor: BlockingExecutor) -> None:
+    checkpoints = hosted.store.checkpoints
+    if checkpoints is None:
+        return
+    try:
+        if checkpoints.pins_old_state:
+            with checkpoints.suspended():
+                await executor.run(checkpoints.revoke)
+    except StoreFull as error:
+        space.write_failed(error)
+    except StoreBroken as error:
+        if hosted.applying.is_refused:
+            hosted.applying.fail(error)
+    else:
+        hosted.applying.retry()
+
+
+async def _retry_with_ballast(hosted: PausedReplica, space: DiskSpace, executor: BlockingExecutor) -> None:
+    """Use up to three quarters of the ballast, because reads wait for a leader's store."""
+    keep = space.ballast.size // 4  # for DeleteTable and the next start
+    if space.ballast.held > keep:
+        async with space.lend_ballast(executor, keep):
+            hosted.applying.retry()

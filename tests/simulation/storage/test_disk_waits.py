@@ -1,0 +1,126 @@
+"""Syncs run beside the event loop, and still precede the steps that depend on them."""
+
+import asyncio
+from pathlib import Path
+from unittest.mock import patch
+
+import lmdb
+import pytest
+
+from tests.simulation.harness.replicas import leader
+from tests.simulation.harness.snapshot_cluster import TABLE, run
+from tests.support.power_cuts import WatchedFile
+from tests.support.unforeseen import expecting_errors
+from tests.support.waiting import until
+from trizone.storagenode.core.store_errors import StoreFull
+from trizone.storagenode.snapshots.copier import SnapshotCopier
+
+pytestmark = pytest.mark.extended
+NO_SNAPSHOTS = {"snapshot_log_bytes": 64 << 20}
+
+
+async def with_old_checkpoint(world):
+    """Return the leading node and its replica, which was written after its checkpoint."""
+    await world.start()
+    await world.write(3)
+    member = world.node(leader(world))
+    (hosted,) = member.hosted_of(TABLE)
+    assert await until(lambda: hosted.store.checkpoints and hosted.store.checkpoints.is_current, 30, 0.1)
+    await world.write(1)
+    await world.check_items()
+    assert hosted.store.checkpoints.pins_old_state
+    return member, hosted
+
+
+async def survives_power_cut(world, member):
+    await member.crash(power_lost=True)
+    member.start()
+    await world.settle()
+    world.check()
+    await world.check_items()
+
+
+def test_a_sync_on_the_loop_fails_the_test():
+    async def story(world):
+        member, hosted = await with_old_checkpoint(world)
+        member.process.call(hosted.store.checkpoints.revoke)
+        assert await until(lambda: world.cluster.failures, 1)
+
+    with expecting_errors() as errors:
+        run(1, story, **NO_SNAPSHOTS)
+    assert "Checkpoints.revoke" in errors[0]
+
+
+@pytest.mark.parametrize("error", [StoreFull("no space"), lmdb.MapFullError()], ids=["disk", "map"])
+def test_a_full_store_goes_on_without_its_checkpoint(error):
+    async def story(world):
+        member, hosted = await with_old_checkpoint(world)
+        environment, checkpoints = hosted.store._environment, hosted.store.checkpoints
+        transact = environment._transact
+
+        def needs_old_pages(change):
+            if checkpoints.is_pinning:
+                raise error
+            return transact(change)
+
+        with patch.object(environment, "_transact", needs_old_pages):
+            with member.store_slowness.of(float("inf")):
+                await world.write(1)
+                assert await until(lambda: hosted.applying.paused, 1, 0.01)
+                assert (checkpoints.is_pinning, hosted.out_of_space) == (True, False)
+            assert await until(lambda: not hosted.applying.entries, 0.1, 0.01)
+        assert not member.store_disk.exists(f"{environment.path}/checkpoint")
+        assert await until(lambda: member.node.space.short, 0.9) == isinstance(error, StoreFull)
+        await survives_power_cut(world, member)
+
+    run(1, story, **NO_SNAPSHOTS)
+
+
+@pytest.mark.parametrize("cut", ["before the swap", "after it"])
+def test_no_checkpoint_begins_between_the_revocation_and_the_swap(cut):
+    async def story(world):
+        member, hosted = await with_old_checkpoint(world)
+        record, reached, go_on = Path(hosted.store._environment.path, "checkpoint"), asyncio.Event(), asyncio.Event()
+
+        async def slow_catch_up(*_):
+            reached.set()
+            await go_on.wait()
+
+        with patch.object(SnapshotCopier, "_catch_up", slow_catch_up):
+            compacting = member.process.start(member.node.snapshots.copier.take(hosted, lambda _: True))
+            assert await until(reached.is_set, 5)
+        assert not await until(record.exists, 3, 0.1)
+        if cut == "after it":
+            go_on.set()
+            await compacting
+            assert member.node.snapshots.copier.compacted == 1
+        await survives_power_cut(world, member)
+
+    run(1, story, **NO_SNAPSHOTS)
+
+
+def test_the_pages_of_a_load_are_written_back_early_and_those_of_clients_are_not():
+    key = [{"AttributeName": "n", "KeyType": "HASH"}]
+    update = {
+        "TableName": TABLE,
+        "AttributeDefinitions": [{"AttributeName": "n", "AttributeType": "N"}],
+        "GlobalSecondaryIndexUpdates": [
+            {"Create": {"IndexName": "by-n", "KeySchema": key, "Projection": {"ProjectionType": "ALL"}}}
+        ],
+    }
+
+    async def story(world):
+        await world.start()
+        await world.write(5)
+        assert not await until(lambda: write_back.called, 2)
+        assert not (await world.client.call("UpdateTable", update)).error
+        assert await until(lambda: write_back.call_count == 3, 20)
+        assert not await until(lambda: write_back.call_count > 3, 2)
+
+    with (
+        patch.object(WatchedFile, "write_back") as write_back,
+        patch("trizone.storagenode.storage.checkpoints.schedule.Schedule.decide", return_value=None),
+        patch("trizone.storagenode.feeds.block_fill.ITEMS_MIN", 1),
+        patch("trizone.storagenode.replicas.young_stores.YOUNG_SECONDS", 0),
+    ):
+        run(1, story, **NO_SNAPSHOTS)
