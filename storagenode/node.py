@@ -149,7 +149,7 @@ class StorageNode:
             self.load.level.note_page_wait,
             seams.page_faults,
         )
-        self.cold_commits = ColdCommits(self.tasks)
+        self.cold_commits = ColdCommits(seams.clock, self.tasks)
         self.keys = NodeKeys(seams.ring)
         self._metrics_address = ""
         self._opened = ExitStack()  # what a start must close before it tries again

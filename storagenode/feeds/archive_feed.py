@@ -169,8 +169,10 @@ class ArchiveFeed(Feed):
 
     def expect_step(self, probe: RowProbe) -> None:
         """Expect the next slice of a backlog that is being measured."""
-        if self._measured:
-            low, high = layout.change_key(self._measured[-1][0] + 1), layout.prefix_end(layout.CHANGE)
+        if self._feeds.clock.boottime() - self._awaited[1] > STALLED_S:
+            has_change(probe.rehearsal, self.confirmed, self._awaited[0])
+            last = self._measured[-1][0] if self._measured else self.confirmed
+            low, high = layout.change_key(last + 1), layout.prefix_end(layout.CHANGE)
             probe.expect_range(RowRange(low, high, MEASURED_ROWS + 1, MEASURED_BYTES))
 
     def send(self) -> None:

@@ -15,9 +15,11 @@ from collections.abc import Callable
 from math import inf
 from typing import NamedTuple
 
+from trizone.dynamo.change import Touch
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.state.changes.readers import Fill, Reader
-from trizone.storagenode.state.changes.slices import ChangeSlice, expect_changes
+from trizone.storagenode.state.changes.slices import ChangeSlice, expect_changes, read_changes
+from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.paging.probe import RowProbe
 
 
@@ -52,6 +54,9 @@ class Feed:
         """Tell the probe which rows the loop's next step will read for this feed, besides those of a backfill."""
         if (after := self.wants()) is not None and after < self.hosted.partition.applied.position:
             expect_changes(after, probe)
+            if self.reader.fill is not None and after < self.reader.fill.position:
+                for _, row in read_changes(probe.rehearsal, after).rows:
+                    probe.expect_rows(layout.ITEM, row.keys if isinstance(row, Touch) else ())
 
     def expect_fill(self, _through: bytes, _probe: RowProbe, /) -> None:
         """Tell the probe which rows `fill_step` will read after this key."""

@@ -347,7 +347,7 @@ class ReaderLoop:
         applied, more = hosted.partition.applied.position, False
         by_position: dict[int, list[_OpenReader]] = {}
         for each in led.readers.values():
-            if hosted.store.pages.checks_due or each.awaits_pages:
+            if hosted.pages.is_cold or each.awaits_pages:
                 each.awaits_pages = not self._has_pages(hosted, each.read_latch, each.feed.expect_step)
                 if each.awaits_pages:
                     continue

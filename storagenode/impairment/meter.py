@@ -74,7 +74,7 @@ class Meter:
             self._cpu_seconds(),
             self._peers.lateness.total_s,
             self._loop_faults(),
-            sum(pages.waits[each] for each in of_clients),
+            pages.client_waits,
             sum(pages.waited_s[each] for each in of_clients),
             pages.reads,
         )

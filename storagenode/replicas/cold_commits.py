@@ -8,10 +8,12 @@ from __future__ import annotations
 
 import asyncio
 from bisect import bisect
+from collections import deque
 from collections.abc import Callable, Sequence
 from itertools import accumulate
 from typing import TYPE_CHECKING, Final
 
+from trizone.cluster.runtime.clock import Clock
 from trizone.cluster.runtime.tasks import Tasks
 from trizone.replication.messages import NORMAL, Entry
 from trizone.storagenode.storage.paging.fetcher import FetchPurpose
@@ -23,9 +25,11 @@ if TYPE_CHECKING:
 
 FETCH_ENTRIES, FETCH_BYTES = 128, 96 << 10
 """The entries whose pages are fetched together."""
-REPLICA_BYTES_MAX: Final = 4 << 20
+LAG_MAX_S: Final = 0.5
+BURST_S, BURST_BYTES = 0.05, 1 << 20
 NODE_BYTES_MAX: Final = 32 << 20
-"""While more is held back, the node takes no more entries from leaders. A leader's own writes in flight are bounded."""
+"""A follower takes no more entries while its oldest held one has waited for `LAG_MAX_S`, or for `BURST_S` with so many
+bytes behind it, or while the node holds this much. A leader's own writes in flight are bounded."""
 
 Release = Callable[[tuple[Entry, ...]], None]
 
@@ -33,29 +37,36 @@ Release = Callable[[tuple[Entry, ...]], None]
 class ColdCommits:
     """The held entries of a node's replicas. Each replica's are in `applying.held`, where it can discard them."""
 
-    def __init__(self, tasks: Tasks) -> None:
-        self.sizes: dict[HostedReplica, int] = {}
-        """The bytes held for each replica that has a task fetching its pages."""
+    def __init__(self, clock: Clock, tasks: Tasks) -> None:
+        self._clock = clock
         self._tasks = tasks
-        self._progress = asyncio.Event()
+        self._arrivals: dict[HostedReplica, deque[tuple[int, float]]] = {}
+        """For each replica that has a task fetching its pages: up to which position entries came at which time."""
+        self._sizes: dict[HostedReplica, int] = {}
 
     def hold(self, hosted: HostedReplica, entries: tuple[Entry, ...], release: Release) -> None:
         """Pass these entries to `release` once their pages are fetched, and after those held before them."""
-        if not hosted.applying.held and all(entry.kind != NORMAL for entry in entries):
-            release(entries)  # as after an election, which thousands of replicas may have at once
-            return
+        if not hosted.applying.held:
+            if all(entry.kind != NORMAL for entry in entries):
+                release(entries)  # as after an election, which thousands of replicas may have at once
+                return
+            if hosted not in self._arrivals:
+                self._tasks.essential(self._fetch_all(hosted, release))
+            self._arrivals[hosted], self._sizes[hosted] = deque(), 0
         hosted.applying.hold(entries)
-        if hosted not in self.sizes:
-            self._tasks.essential(self._fetch_all(hosted, release))
-        self.sizes[hosted] = self.sizes.get(hosted, 0) + _size_of(entries)
+        self._arrivals[hosted].append((entries[-1].position, self._clock.boottime()))
+        self._sizes[hosted] += _size_of(entries)
 
-    async def wait_for_room(self, replicas: Sequence[HostedReplica | None]) -> None:
-        """Wait until these followers may take more entries."""
-        while (size := max((self.sizes.get(each, 0) for each in replicas if each is not None), default=0)) and (
-            size > REPLICA_BYTES_MAX or sum(self.sizes.values()) > NODE_BYTES_MAX
-        ):
-            self._progress.clear()
-            await self._progress.wait()
+    def is_behind(self, hosted: HostedReplica) -> bool:
+        """Return whether a follower that holds entries must take no more for now.
+
+        Its log then falls behind, so that it is not made the leader while it could not serve.
+        """
+        if hosted not in self._arrivals:
+            return False
+        waited_s = self._clock.boottime() - self._arrivals[hosted][0][1]
+        limit_s = BURST_S if self._sizes[hosted] > BURST_BYTES else LAG_MAX_S
+        return waited_s > limit_s or sum(self._sizes.values()) > NODE_BYTES_MAX
 
     async def _fetch_all(self, hosted: HostedReplica, release: Release) -> None:
         queue = hosted.applying
@@ -63,16 +74,15 @@ class ColdCommits:
             entries = held[:FETCH_ENTRIES]
             del entries[bisect(list(accumulate(len(entry.payload) for entry in entries)), FETCH_BYTES) + 1 :]
             await _fetch(hosted, entries)
-            if queue.held is held:
-                self.sizes[hosted] -= _size_of(entries)
+            if queue.held is held:  # otherwise the replica has lost its state, and has discarded them
+                self._sizes[hosted] -= _size_of(entries)
+                arrivals = self._arrivals[hosted]
+                while arrivals and arrivals[0][0] <= entries[-1].position:
+                    arrivals.popleft()
                 release(queue.take_held(len(entries)))
-            else:  # the replica has lost its state, and has discarded them
-                self.sizes[hosted] = _size_of(queue.held)
-            self._progress.set()
             if queue.held:
                 await asyncio.sleep(0)
-        del self.sizes[hosted]
-        self._progress.set()
+        del self._arrivals[hosted], self._sizes[hosted]
 
 
 async def _fetch(hosted: HostedReplica, entries: Sequence[Entry]) -> None:
@@ -83,7 +93,8 @@ async def _fetch(hosted: HostedReplica, entries: Sequence[Entry]) -> None:
         nonlocal batch
         batch = hosted.partition.rehearse(entries, probe)
 
-    await hosted.pages.fetch(hosted.store, forecast, FetchPurpose.APPLY)
+    if hosted.store.pages.checks_due or hosted.applying.mirrors:
+        await hosted.pages.fetch(hosted.store, forecast, FetchPurpose.APPLY)
     for fetch_mirrored in list(hosted.applying.mirrors):
         await fetch_mirrored(batch)
 

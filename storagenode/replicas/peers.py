@@ -338,9 +338,6 @@ class Peers:
                 content = frame.WhichOneof("content") if self.accepts(frame) else None
                 if content == "appends":
                     self._take_appends(frame, outbox)
-                    if self._cold_commits.sizes:
-                        followers = [self._replicas.get(each.partition) for each in frame.appends.appends]
-                        await self._cold_commits.wait_for_room(followers)
                 elif content == "beat":
                     self._take_beat(frame, outbox)
                 elif content == "votes":
@@ -369,6 +366,8 @@ class Peers:
                     self._early_leaders[append.partition] = append.from_replica
                     if len(self._early_leaders) > EARLY_VOTES_MAX:
                         del self._early_leaders[next(iter(self._early_leaders))]
+            elif hosted.applying.held and hosted.replica.follows(append.epoch) and self._cold_commits.is_behind(hosted):
+                batch.reply(append.partition, None)  # the leader tries again after its next beat
             else:
                 hosted.nodes[append.from_replica] = frame.from_node
                 if not hosted.could_lead:

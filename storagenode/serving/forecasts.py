@@ -17,8 +17,6 @@ from trizone.storagenode.storage.paging.probe import RowProbe
 def expect_write(machine: PartitionMachine, request: storage_pb2.Request, probe: RowProbe) -> None:
     """Expect the items of a write request, their tombstones and collections, and its transactions' tokens."""
     kind = kind_of(request)
-    if kind.ends_transaction:  # its marks are in memory
-        return
     if request.block.first_key:
         expect_block(request.block, probe)
         return

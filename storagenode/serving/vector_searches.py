@@ -156,7 +156,7 @@ class SearchRun:
             return True
         if (search := self._search) is None:
             search = self._search = self._searches.begin(self._hosted, self._query)
-            if self._hosted.store.pages.checks_due:  # only now can its pages be fetched
+            if self._hosted.pages.is_cold:  # only now can its pages be fetched
                 return False
         if not search.is_done:
             if (round_ := search.next_round(self._use.machine.eventual_rows())) is not None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from math import inf
+from mmap import PAGESIZE
 from typing import Final
 
 from trizone.cluster.runtime.executor import BlockingExecutor
@@ -17,6 +18,8 @@ from trizone.storagenode.storage.store import StoreBroken, StoreCopy
 
 AHEAD_BYTES: Final = 2 * CHUNK_BYTES
 """The most that the rows of a chunk take before they are compressed."""
+PAGED_LEAD_BYTES: Final = 4 << 20
+"""More than LMDB and the pipe buffer of a paged copy."""
 
 
 class ChunkCopier:
@@ -33,6 +36,7 @@ class ChunkCopier:
         self._executor = executor
         self._pace = pace
         self._has_ended = False
+        self._copied_bytes = 0
 
     async def advance(self, rows: float = inf) -> None:
         """Go on until the copy has read so many rows, or has ended. Raises OSError and ReadInterrupted."""
@@ -52,7 +56,12 @@ class ChunkCopier:
 
     def _copy_chunk(self) -> int:
         """Copy the next chunk, and return its size: 0 at the end. Blocks."""
+        if self._copied_bytes and not self._copy.progress.rows and self._hosted.pages.is_cold:
+            # A paged copy does not tell where it is. In a store in key order, it is as far as it has copied.
+            first = (self._copied_bytes + PAGED_LEAD_BYTES) // PAGESIZE
+            self._hosted.store.pages.read([range(first, first + CHUNK_BYTES // PAGESIZE)])
         chunk = self._copy.read(CHUNK_BYTES)
+        self._copied_bytes += len(chunk)
         if chunk:
             self._writer.write(chunk)
         return len(chunk)

@@ -39,7 +39,7 @@ FULL_COMPARE_ROUNDS: Final = 60
 LOG_BYTES: Final = 1 << 20
 """Log bytes verified per slice."""
 DISK_READ_BYTES: Final = 12 << 10
-"""What a read from the disk counts for, besides its rows. Scattered pages use up a volume's IOPS, not its bytes."""
+"""What a read from the disk counts for while clients need it too. Scattered pages use up IOPS, not bytes."""
 UNDECIDED_ROUNDS: Final = 3
 """Consecutive undecided rounds before a mismatch is reported. A briefly lagging replica may yet break the tie."""
 CALL_TIMEOUT_S: Final = 5.0
@@ -135,7 +135,7 @@ class Scrub:
         """Verify one replica's rows and their sum, and report any damage for repair."""
         if not hosted.allows(StorePurpose.CHECK):
             return
-        rows_counted, work = 0, 0
+        rows_counted, work, reads, client_waits = 0, 0, 0, hosted.pages.client_waits
         try:
             async for walk in steps(hosted.store, self._executor, hosted.pages):
                 if walk.void or not hosted.allows(StorePurpose.CHECK):
@@ -146,8 +146,11 @@ class Scrub:
                     self.replicas_checked += 1
                     self.damaged_rows += walk.damaged_rows
                     require_intact(walk, hosted.store)
-                work_before, work = work, walk.size + walk.rows * ROW_BYTES + walk.disk_reads * DISK_READ_BYTES
-                await self._pace.take(work - work_before)
+                work_before, work = work, walk.size + walk.rows * ROW_BYTES
+                reads_before, reads = reads, walk.disk_reads
+                waits_before, client_waits = client_waits, hosted.pages.client_waits
+                contended_reads = reads - reads_before if client_waits > waits_before else 0
+                await self._pace.take(work - work_before + contended_reads * DISK_READ_BYTES)
         except StoreLocked:
             return
         except DAMAGE as error:

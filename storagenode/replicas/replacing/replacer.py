@@ -25,7 +25,7 @@ from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.replacing.causes import RULES, Cause, Resumption, Room
 from trizone.storagenode.space.disk_space import RETRY_SECONDS, DiskSpace
 from trizone.storagenode.state.partition import PartitionMachine
-from trizone.storagenode.state.writes.deduplication import STEP_IDS, IdReader
+from trizone.storagenode.state.writes.deduplication import STEP_IDS, IdReader, expect_ids
 from trizone.storagenode.storage.checkpoints.keeping import revoke_for_swap
 from trizone.storagenode.storage.snapshot_manifest import Manifest
 from trizone.storagenode.storage.store import Restoration, Staged, Store, StoreBroken, StoreFull
@@ -106,7 +106,7 @@ class Replacer:
         async with self._without_checkpoint(hosted, replacement.cause):
             if replacement.catch_up is not None:
                 await replacement.catch_up(staged.store)
-            ids = await _read_ids(replacement, staged.store)
+            ids = await _read_ids(hosted, replacement, staged.store)
             is_allowed = partial(_passes_last_check, hosted, replacement, staged.store)
             return await self._swap(hosted, replacement, staged.restoration, ids, is_allowed)
 
@@ -114,7 +114,7 @@ class Replacer:
         self, hosted: HostedReplica, replacement: Replacement, manifest: Manifest, staged: Staged
     ) -> bool:
         """Record a peer's snapshot in the log, durably, and swap. Return whether it was still wanted."""
-        ids = await _read_ids(replacement, staged.store)
+        ids = await _read_ids(hosted, replacement, staged.store)
         if not _passes_last_check(hosted, replacement, staged.store):
             return False
         with _without_way_back(hosted):
@@ -224,12 +224,13 @@ def _passes_last_check(hosted: HostedReplica, replacement: Replacement, new: Sto
     return new.applied().position >= hosted.replica.first_position - 1  # the log may have been trimmed meanwhile
 
 
-async def _read_ids(replacement: Replacement, new: Store) -> IdReader | None:
+async def _read_ids(hosted: HostedReplica, replacement: Replacement, new: Store) -> IdReader | None:
     """Read in steps the operation ids that the replica's next state machine would otherwise load in one turn."""
     starts_over = RULES[replacement.cause].resumption in (Resumption.REPLAY, Resumption.INSTALL)
     if not starts_over or replacement.parent is not None:
         return None
     try:
+        await hosted.pages.fetch(new, expect_ids)
         ids = IdReader(new)
         while not ids.step(new, STEP_IDS):  # noqa: ASYNC110  it waits for nothing
             await asyncio.sleep(0)

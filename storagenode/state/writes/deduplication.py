@@ -28,10 +28,21 @@ from trizone.storagenode.state.writes.decisions import Answer, Repeat, Result
 from trizone.storagenode.state.writes.operation_ids import OperationIds, is_tagged, tagged
 from trizone.storagenode.state.writes.results import result_at
 from trizone.storagenode.state.writes.unwritten_answers import UnwrittenAnswers
+from trizone.storagenode.storage import layout
+from trizone.storagenode.storage.paging.lookups import RowRange
+from trizone.storagenode.storage.paging.probe import RowProbe
 from trizone.storagenode.storage.store import StoreRows
 
 STEP_IDS = 1024
 """Loading so many ids takes under two milliseconds."""
+EXPECTED_BYTES = 16 << 20
+"""The rows of over a million ids."""
+
+
+def expect_ids(probe: RowProbe) -> None:
+    """Tell the probe which rows an `IdReader` will read."""
+    low, high = layout.OPERATION_IDS, layout.prefix_end(layout.OPERATION_IDS)
+    probe.expect_range(RowRange(low, high, EXPECTED_BYTES, EXPECTED_BYTES))
 
 
 class IdReader:

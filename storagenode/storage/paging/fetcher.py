@@ -13,7 +13,6 @@ from collections.abc import Callable, Iterable
 from enum import Enum
 from functools import partial
 from typing import Final
-from weakref import WeakSet
 
 from trizone.cluster.runtime.clock import Clock
 from trizone.cluster.runtime.executor import BlockingExecutor
@@ -31,6 +30,7 @@ PAGES_PER_READ: Final = 16
 TURN_READS: Final = 4
 OPEN_STORES_MAX: Final = 64
 """So many stores keep a file descriptor for their checks."""
+COLD_S: Final = 10.0
 FAULTS_MIN: Final = 4
 """Fewer page faults between two calls of `watch` cost less than checking the stores would."""
 
@@ -89,6 +89,8 @@ class PageFetcher:
         on_wait: Callable[[], object],
         page_faults: Callable[[], int],
     ) -> None:
+        self.is_cold = False
+        """Whether the node has lacked pages within the last `COLD_S`."""
         self.waits = dict.fromkeys(FetchPurpose, 0)
         self.waited_s = dict.fromkeys(FetchPurpose, 0.0)
         self.reads = self.pages_read = 0
@@ -103,7 +105,7 @@ class PageFetcher:
         self._lanes = 0
         self._batches_begun: list[float] = []
         self._lane_reads = LANE_READS_BESIDE_LOG
-        self._of_jobs: WeakSet[StorePages] = WeakSet()  # includes stores that no replica has yet
+        self._cold_until = 0.0
         self._seen_faults = self._seen_reads = 0
 
     def watch(self, *, is_logging: bool) -> None:
@@ -112,9 +114,17 @@ class PageFetcher:
         if faults - self._seen_faults >= FAULTS_MIN or self.reads != self._seen_reads:
             self._lane_reads = LANE_READS_BESIDE_LOG if is_logging else LANE_READS
             self._seen_reads = self.reads
-            for pages in (*self._of_jobs, *(store.pages for store in self._stores())):
-                pages.suspect()
+            self.is_cold, self._cold_until = True, self._clock.boottime() + COLD_S
+            for store in self._stores():
+                store.pages.suspect()
+        elif self.is_cold:
+            self.is_cold = self._clock.boottime() < self._cold_until
         self._seen_faults = faults
+
+    @property
+    def client_waits(self) -> int:
+        """How often requests and applies have waited for pages."""
+        return self.waits[FetchPurpose.REQUEST] + self.waits[FetchPurpose.APPLY]
 
     def hanging_for(self) -> float:
         """Return for how many seconds the oldest batch of reads has been running."""
@@ -123,12 +133,27 @@ class PageFetcher:
     def start(
         self, store: Store, forecast: Forecast, purpose: FetchPurpose, on_done: Callable[[], object]
     ) -> PageFetch | None:
-        """Begin to fetch the pages of a forecast. Return None, and never call `on_done`, if none is missing."""
-        if not store.pages.checks_due:
-            return None
+        """Begin to fetch the pages of a forecast. Return None, and never call `on_done`, if none is missing.
+
+        On a node that lacks pages, this always checks: requests for hot keys may have cleared the store of suspicion.
+        """
+        if self.is_cold:
+            store.pages.suspect()
+        return self.check(store, forecast, purpose, on_done) if store.pages.checks_due else None
+
+    def check(
+        self,
+        store: Store,
+        forecast: Forecast,
+        purpose: FetchPurpose,
+        on_done: Callable[[], object],
+        *,
+        at_once: bool = True,
+    ) -> PageFetch | None:
+        """As `start`, for frequent work on a store with `checks_due`. Unless `at_once`, a lane begins the search."""
         self._keep_open(store.pages)
         probe = RowProbe(store, forecast)
-        extents = probe.next_extents()
+        extents = probe.next_extents() if at_once else []
         if probe.is_done:
             return None
         fetch = PageFetch(store.pages, probe, purpose, on_done, self._clock.boottime())
@@ -140,11 +165,12 @@ class PageFetcher:
 
     async def fetch(self, store: Store, forecast: Forecast, purpose: FetchPurpose = FetchPurpose.JOB) -> int:
         """Wait for the pages of a forecast, and return the number of reads. It yields only if it must wait."""
-        self._of_jobs.add(store.pages)
-        if not store.pages.checks_due:
+        if not (self.is_cold or store.pages.checks_due):
             return 0
         done = asyncio.Event()
-        if (fetch := self.start(store, forecast, purpose, done.set)) is None:
+        # Applies are as frequent as requests, so they must be able to clear a store of suspicion.
+        start = self.check if purpose is FetchPurpose.APPLY and store.pages.checks_due else self.start
+        if (fetch := start(store, forecast, purpose, done.set)) is None:
             return 0
         try:
             await done.wait()

@@ -15,6 +15,7 @@ from trizone.cluster.requests.executor import REQUEST_TIMEOUT_MAX_S
 from trizone.storagenode.impairment.judge import HUNG_AFTER_S
 from trizone.storagenode.impairment.shortage import WINDOW_S
 from trizone.storagenode.replicas import cold_commits
+from trizone.storagenode.storage.paging.lookups import CHECKS_AFTER_MISS
 from trizone.toolkit.client.sickness_status import describe_impairments, shortages
 
 pytestmark = pytest.mark.extended
@@ -108,12 +109,35 @@ async def test_a_disk_whose_reads_hang_loses_its_leaders_and_keeps_no_request(wo
 
 
 @cold_story
-async def test_a_follower_that_waits_for_pages_holds_few_entries(world, coldness, leader):
-    held = replica(others(world, leader)[0]).applying.held
-    with patch.object(cold_commits, "REPLICA_BYTES_MAX", 10_000), coldness.of(others(world, leader)[0].disk).of(inf):
-        await world.write(60, at_once=1)
-        assert len(world.acknowledged) == 40
-        assert 5 <= len(held) < 15
+async def test_followers_that_wait_for_pages_hold_few_entries_and_follow_other_tables(world, coldness, leader):
+    first, second = others(world, leader)
+    with (
+        patch.object(cold_commits, "BURST_BYTES", 10_000),
+        coldness.of(first.disk).of(inf),
+        coldness.of(second.disk).of(inf),
+    ):
+        writing = asyncio.ensure_future(world.write(100, at_once=1))
+        assert await until(lambda: all(is_behind(each) for each in (first, second)), 1, step=0.001)
+        logged = [replica(each).replica.last_position for each in (first, second)]
+        for _ in range(10):
+            assert not (await send(world, "PutItem", "warm", Item=KEY)).error
+        assert [replica(each).replica.last_position for each in (first, second)] == logged
+        assert not writing.done()
+    await writing
+    assert len(world.acknowledged) == 40
+    await world.check_items()
+
+
+def is_behind(member):
+    return replica(member).applying.held and member.node.cold_commits.is_behind(replica(member))
+
+
+@cold_story
+async def test_a_job_fetches_its_pages_although_hot_keys_have_cleared_the_store(world, coldness, leader):
+    hosted, before = replica(leader), coldness.reads
+    hosted.store.pages.count_checks(CHECKS_AFTER_MISS, has_missed=False)
+    await leader.node.upkeep.scrub.check(hosted)
+    assert coldness.reads > before
     await world.check_items()
 
 
