@@ -134,6 +134,9 @@ class TimeToLive:
             self._spared.setdefault(hosted.partition_id, set()).update(spared)
             _expire(hosted, [key for key in keys if key not in spared], int(self._clock.wall() * 1000))
             after = rows[-1]
+            # Clients' writes wait behind the deletes whose pages are being fetched.
+            while len(hosted.applying.held) > BATCH_ROWS and hosted.owns_keys:  # noqa: ASYNC110
+                await asyncio.sleep(STEP_POLL_INTERVAL_S)
             await asyncio.sleep(0)
         return False
 
