@@ -11,19 +11,18 @@ from bisect import bisect
 from collections import deque
 from collections.abc import Callable, Sequence
 from itertools import accumulate
-from typing import TYPE_CHECKING, Final
+from typing import Final, Protocol
 
 from trizone.cluster.runtime.clock import Clock
 from trizone.cluster.runtime.tasks import Tasks
 from trizone.replication.messages import NORMAL, Entry
-from trizone.storagenode.storage.paging.fetcher import FetchPurpose
+from trizone.storagenode.replicas.apply_queue import ApplyQueue
+from trizone.storagenode.state.partition import PartitionMachine
+from trizone.storagenode.storage.paging.fetcher import FetchPurpose, PageFetcher
 from trizone.storagenode.storage.paging.probe import RowProbe
-from trizone.storagenode.storage.store import WriteBatch
+from trizone.storagenode.storage.store import Store, WriteBatch
 
-if TYPE_CHECKING:
-    from trizone.storagenode.replicas.hosted import HostedReplica
-
-FETCH_ENTRIES, FETCH_BYTES = 128, 96 << 10
+FETCH_ENTRIES, FETCH_BYTES = 32, 64 << 10
 """The entries whose pages are fetched together."""
 LAG_MAX_S: Final = 0.5
 BURST_S, BURST_BYTES = 0.05, 1 << 20
@@ -34,17 +33,27 @@ bytes behind it, or while the node holds this much. A leader's own writes in fli
 Release = Callable[[tuple[Entry, ...]], None]
 
 
+class ApplyingReplica(Protocol):
+    """The part of a hosted replica that applies its entries."""
+
+    applying: ApplyQueue
+    partition: PartitionMachine
+    store: Store
+    pages: PageFetcher
+    dropped: bool
+
+
 class ColdCommits:
     """The held entries of a node's replicas. Each replica's are in `applying.held`, where it can discard them."""
 
     def __init__(self, clock: Clock, tasks: Tasks) -> None:
         self._clock = clock
         self._tasks = tasks
-        self._arrivals: dict[HostedReplica, deque[tuple[int, float]]] = {}
+        self._arrivals: dict[ApplyingReplica, deque[tuple[int, float]]] = {}
         """For each replica that has a task fetching its pages: up to which position entries came at which time."""
-        self._sizes: dict[HostedReplica, int] = {}
+        self._sizes: dict[ApplyingReplica, int] = {}
 
-    def hold(self, hosted: HostedReplica, entries: tuple[Entry, ...], release: Release) -> None:
+    def hold(self, hosted: ApplyingReplica, entries: tuple[Entry, ...], release: Release) -> None:
         """Pass these entries to `release` once their pages are fetched, and after those held before them."""
         if not hosted.applying.held:
             if all(entry.kind != NORMAL for entry in entries):
@@ -57,7 +66,7 @@ class ColdCommits:
         self._arrivals[hosted].append((entries[-1].position, self._clock.boottime()))
         self._sizes[hosted] += _size_of(entries)
 
-    def is_behind(self, hosted: HostedReplica) -> bool:
+    def is_behind(self, hosted: ApplyingReplica) -> bool:
         """Return whether a follower that holds entries must take no more for now.
 
         Its log then falls behind, so that it is not made the leader while it could not serve.
@@ -68,7 +77,7 @@ class ColdCommits:
         limit_s = BURST_S if self._sizes[hosted] > BURST_BYTES else LAG_MAX_S
         return waited_s > limit_s or sum(self._sizes.values()) > NODE_BYTES_MAX
 
-    async def _fetch_all(self, hosted: HostedReplica, release: Release) -> None:
+    async def _fetch_all(self, hosted: ApplyingReplica, release: Release) -> None:
         queue = hosted.applying
         while (held := queue.held) and not hosted.dropped:
             entries = held[:FETCH_ENTRIES]
@@ -85,7 +94,7 @@ class ColdCommits:
         del self._arrivals[hosted], self._sizes[hosted]
 
 
-async def _fetch(hosted: HostedReplica, entries: Sequence[Entry]) -> None:
+async def _fetch(hosted: ApplyingReplica, entries: Sequence[Entry]) -> None:
     """Fetch the pages that the entries will change, in the replica's store and in its live copies."""
     batch = WriteBatch()
 

@@ -31,6 +31,8 @@ TURN_READS: Final = 4
 OPEN_STORES_MAX: Final = 64
 """So many stores keep a file descriptor for their checks."""
 COLD_S: Final = 10.0
+COLD_AFTER_FAULTS_S: Final = 0.5
+"""Faults alone may be those of the program's own code."""
 FAULTS_MIN: Final = 4
 """Fewer page faults between two calls of `watch` cost less than checking the stores would."""
 
@@ -113,8 +115,9 @@ class PageFetcher:
         faults = self._page_faults()
         if faults - self._seen_faults >= FAULTS_MIN or self.reads != self._seen_reads:
             self._lane_reads = LANE_READS_BESIDE_LOG if is_logging else LANE_READS
+            seconds = COLD_AFTER_FAULTS_S if self.reads == self._seen_reads else COLD_S
+            self.is_cold, self._cold_until = True, max(self._cold_until, self._clock.boottime() + seconds)
             self._seen_reads = self.reads
-            self.is_cold, self._cold_until = True, self._clock.boottime() + COLD_S
             for store in self._stores():
                 store.pages.suspect()
         elif self.is_cold:

@@ -35,8 +35,8 @@ class RowRange(NamedTuple):
     """Whether the rows after these are likely to be read next, so that reading ahead pays."""
 
 
-RowLookup: TypeAlias = tuple[bytes, RowAccess] | RowRange
-"""One row by its whole key, or a range."""
+RowLookup: TypeAlias = tuple[bytes, RowAccess] | tuple[bytes, RowAccess, int] | RowRange
+"""One row by its whole key, perhaps with the leaf that was just fetched for it, or a range."""
 Extent: TypeAlias = range
 """The numbers of consecutive pages, which take one read from the disk."""
 

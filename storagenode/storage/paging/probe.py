@@ -19,7 +19,7 @@ from trizone.storagenode.storage.paging.tree import VALUE_BYTES_MAX, group_range
 from trizone.storagenode.storage.row_sums import ALL, SLICE_BYTES_MAX, RowWalk
 from trizone.storagenode.storage.store import Applied, Store, StoreRows, WriteBatch
 
-LOOKUPS_AT_ONCE: Final = 128
+LOOKUPS_AT_ONCE: Final = 64
 """The lookups of one round, which takes a few milliseconds."""
 ROUNDS_MAX: Final = 64
 """The rounds after which some lookups, or a rehearsal, are given up, as when pages are evicted as fast as they come."""
@@ -112,7 +112,7 @@ class RowProbe:
     @property
     def rehearsal(self) -> StoreRows:
         """What a rehearsal reads in place of the store. It has no method to write, nor to read in bulk."""
-        return cast("StoreRows", _RowsInMemory(self._store, self._has_pages))
+        return cast("StoreRows", _RowsInMemory(self._store, self, self._has_pages))
 
     def _has_pages(self, lookups: list[RowLookup]) -> bool:
         """Return whether a rehearsal may read these rows now. If not, they are fetched before it is run again."""
@@ -128,9 +128,10 @@ class RowProbe:
 class _RowsInMemory:
     """A view of a store in which a row is absent, and a range ends, where a page is missing."""
 
-    def __init__(self, store: Store, has_pages: Callable[[list[RowLookup]], bool]) -> None:
+    def __init__(self, store: Store, probe: RowProbe, has_pages: Callable[[list[RowLookup]], bool]) -> None:
         self.keys, self.encrypted = store.keys, store.encrypted
         self._store = store
+        self._probe = probe
         self._has_pages = has_pages
 
     def applied(self) -> Applied:
@@ -146,7 +147,9 @@ class _RowsInMemory:
         return self.row(layout.meta_key(name))
 
     def collection_size(self, hash_: bytes) -> int:
-        return layout.decode_collection(self.row(layout.collection_key(hash_)))
+        """Return some size without a read, since no other row follows from it."""
+        self._probe.expect_rows(layout.COLLECTION, [hash_])
+        return 1 << 40
 
     def rows(self, low: bytes, high: bytes) -> Generator[tuple[bytes, bytes], None, None]:
         return self._while_in_memory(self._store.rows(low, high), RowRange(low, high, 1, 1, goes_on=False), b"")

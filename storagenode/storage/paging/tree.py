@@ -30,6 +30,8 @@ DEPTH_MAX: Final = 32
 
 _HEADER: Final = 24
 _NODE_HEADER: Final = 8
+_KEY_AT: Final = _HEADER + _NODE_HEADER
+_OFFSETS_BYTES_AT: Final = 20
 _OVERFLOWS: Final = 1
 _shape: Final = struct.Struct("=102xH8xQQQQQ").unpack_from
 _free_space: Final = struct.Struct("=20xHH").unpack_from
@@ -39,6 +41,7 @@ _node: Final = struct.Struct("=IHH").unpack_from
 _u16: Final = struct.Struct("=H").unpack_from
 _u64: Final = struct.Struct("=Q").unpack_from
 
+_WITHIN_LEAF: Final = (RowAccess.READ, RowAccess.WRITE)
 _Path = list[tuple[bytes, int]]
 """The branch pages from the root down, each with the index of the child that was taken."""
 
@@ -94,16 +97,16 @@ class TreeSearch:
         left: list[RowLookup] = []
         for lookup in lookups if 0 < self._shape.depth <= DEPTH_MAX else ():
             missed = len(self.missing)
-            rest = None
+            rest, again = None, lookup
             try:
                 if isinstance(lookup, RowRange):
                     rest = self._range(lookup)
-                else:
-                    self._row(*lookup)
-            except (struct.error, _NoSuchPageError):  # LMDB's own read reports the damage
+                elif leaf := self._row(*lookup):
+                    again = lookup[0], lookup[1], leaf
+            except (struct.error, IndexError, _NoSuchPageError):  # LMDB's own read reports the damage
                 continue
             if len(self.missing) > missed:
-                left.append(lookup)
+                left.append(again)
             elif rest is not None:
                 left.append(rest)
         return left
@@ -148,10 +151,16 @@ class TreeSearch:
                 path.append((branch, 0 if step > 0 else _count(branch) - 1))
             yield _child(*path[-1]), _key(page, max(index, index + step))
 
-    def _row(self, key: bytes, access: RowAccess) -> None:
+    def _row(self, key: bytes, access: RowAccess, fetched_leaf: int = 0) -> int | None:
+        """Check the pages of one row. If its leaf is missing, return that leaf's number for the next search."""
+        if fetched_leaf and access in _WITHIN_LEAF and (leaf := self._page(fetched_leaf)) is not None:
+            above = _first_above(leaf, 0, key)
+            if above and _key(leaf, above - 1) == key:
+                self._value(leaf, above - 1)
+                return None
         path: _Path = []
         if (number := self._descend(key, path)) is None or (leaf := self._page(number)) is None:
-            return
+            return number
         above = _first_above(leaf, 0, key)
         if access is RowAccess.TRIM:
             self._neighbour(path, leaf, -1)
@@ -166,6 +175,7 @@ class TreeSearch:
         elif access is RowAccess.READ:
             self._neighbour(path, leaf, above - 1)
             self._neighbour(path, leaf, above)
+        return None
 
     def _neighbour(self, path: _Path, leaf: bytes, index: int) -> None:
         """Check the row at an index of a leaf, which may lie just beyond either end."""
@@ -309,11 +319,13 @@ def _child(page: bytes, index: int) -> int:
 
 def _first_above(page: bytes, low: int, key: bytes) -> int:
     """Return the index of the first node from `low` on whose key is greater. It inlines `_key` for speed."""
-    high = _free_space(page)[0] // 2
+    words = memoryview(page).cast("H")
+    offsets = words[_HEADER // 2 :]
+    high = words[_OFFSETS_BYTES_AT // 2] // 2
     while low < high:
         middle = (low + high) // 2
-        at = _u16(page, _HEADER + 2 * middle)[0] + _HEADER + _NODE_HEADER
-        if page[at : at + _u16(page, at - 2)[0]] <= key:
+        at = offsets[middle] + _KEY_AT
+        if page[at : at + words[at // 2 - 1]] <= key:
             low = middle + 1
         else:
             high = middle

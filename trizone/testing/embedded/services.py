@@ -37,7 +37,6 @@ from trizone.cluster.runtime.random_source import SystemRandom
 from trizone.cluster.runtime.tasks import Tasks, start
 from trizone.cluster.security.credentials import KnownKey
 from trizone.cluster.settings import AutoAdminSettings, ReplicatorSettings, RouterSettings, StorageNodeSettings
-from trizone.cluster.system.page_cache import process_page_faults
 from trizone.cluster.timekeeping.agreed_clock import AgreedClock
 from trizone.dynamo.access.user import User
 from trizone.dynamo.errors import ApiError
@@ -343,7 +342,6 @@ class Services:
             log_executor=sync_delay.inline_executor(),
             executor=self._executor(stack, zone),
             ring=ring,
-            page_faults=process_page_faults,
             lazy_partitions=self._is_lazy,
         )
         node = StorageNode(settings, seams)
