@@ -458,7 +458,7 @@ class StorageNode:
             self.errors,
             self.pages,
             self.cold_commits,
-            seams.executor,
+            seams.room_executor or seams.executor,
             seams.lazy_partitions,
         )
         self._loops.append(partial(self._context.health_file.run, seams.executor))

@@ -46,6 +46,8 @@ class Seams:
     """The bytes of lost stores that a start restores from snapshots. The others are restored while the node serves."""
     on_error: Callable[[Exception], None] = tell_tests
     """Hears of each unforeseen error that the node has kept to one replica."""
+    room_executor: BlockingExecutor | None = None
+    """Makes room for a full store. Clients wait for that, so it must not queue behind long work. None: `executor`."""
     page_executor: BlockingExecutor | None = None
     """Reads the stores' pages into memory. With None, `executor` is used."""
     page_faults: Callable[[], int] = lambda: 0

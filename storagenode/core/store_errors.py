@@ -12,6 +12,10 @@ class StoreFull(StoreError):  # noqa: N818
     """No space for a write. It was rolled back, and the store remains usable."""
 
 
+class SpaceLent(StoreFull):
+    """The write was not tried, because the only free space is that of the ballast, which another write has borrowed."""
+
+
 class MapFull(StoreFull):
     """The disk has space, but the store's memory map can grow only after a sync or a checkpoint has ended."""
 

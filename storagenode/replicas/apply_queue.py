@@ -50,9 +50,9 @@ class ApplyQueue:
         "_store",
         "entries",
         "held",
-        "is_refused",
         "mirrors",
         "paused",
+        "refusal",
         "room_search",
     )
 
@@ -75,9 +75,14 @@ class ApplyQueue:
         """For each live copy of the store, a function that fetches the pages which a write will change there."""
         self.paused = False
         """Whether the store is full or broken."""
-        self.is_refused = False
-        """Whether it is paused because the store is full."""
+        self.refusal: StoreFull | None = None
+        """Why it is paused, if the store is full."""
         self.room_search: RoomSearch | None = None
+
+    @property
+    def is_refused(self) -> bool:
+        """Whether it is paused because the store is full."""
+        return self.refusal is not None
 
     @property
     def size(self) -> int:
@@ -126,20 +131,20 @@ class ApplyQueue:
 
     def fail(self, error: Exception) -> None:
         """Report that the store cannot be written, and pause if it is full or broken."""
-        self.is_refused = isinstance(error, StoreFull)
+        self.refusal = error.with_traceback(None) if isinstance(error, StoreFull) else None
         self.paused = self.is_refused or isinstance(error, DAMAGE)
         self._failed(error)
 
     def retry(self) -> None:
         """Apply the entries that a full store has refused, unless they were cleared since."""
         if self.is_refused:
-            self.paused = self.is_refused = False
+            self.paused, self.refusal = False, None
             self.flush()
 
     def clear(self) -> None:
         """Discard the entries. They will be reloaded from the log."""
         self.entries, self.held = [], []
-        self.paused = self.is_refused = False
+        self.paused, self.refusal = False, None
 
     def detach(self) -> None:
         """Drop the callbacks, which would keep a dropped replica alive in a reference cycle."""

@@ -11,7 +11,7 @@ from typing import Protocol
 
 from trizone.cluster.runtime.executor import BlockingExecutor
 from trizone.replication.replica import Replica
-from trizone.storagenode.core.store_errors import StoreBroken, StoreFull
+from trizone.storagenode.core.store_errors import SpaceLent, StoreBroken, StoreFull
 from trizone.storagenode.replicas.apply_queue import ApplyQueue, RoomSearch
 from trizone.storagenode.space.disk_space import RETRY_SECONDS, DiskSpace
 from trizone.storagenode.storage.store import Store
@@ -33,10 +33,16 @@ async def make_room(hosted: PausedReplica, space: DiskSpace, executor: BlockingE
     """Try each remedy in turn, until the store takes the replica's entries or they are discarded."""
     queue = hosted.applying
     while queue.is_refused:
+        if isinstance(queue.refusal, SpaceLent):
+            await space.between_loans(queue.retry)
+            continue
+        position = hosted.store.applied().position
         await _retry_without_checkpoint(hosted, space, executor)
-        if queue.is_refused and hosted.replica.role == "leader":
+        if type(queue.refusal) is StoreFull and hosted.replica.role == "leader":  # no loan helps a full map
             await _retry_with_ballast(hosted, space, executor)
-        if queue.is_refused:
+        if hosted.store.applied().position > position:  # a remedy has helped, so any refusal is of later entries
+            queue.room_search = RoomSearch.TRYING
+        elif queue.is_refused and not isinstance(queue.refusal, SpaceLent):
             queue.room_search = RoomSearch.WAITING
             hosted.touch()
             await asyncio.sleep(RETRY_SECONDS)
@@ -63,7 +69,7 @@ async def _retry_without_checkpoint(hosted: PausedReplica, space: DiskSpace, exe
 
 async def _retry_with_ballast(hosted: PausedReplica, space: DiskSpace, executor: BlockingExecutor) -> None:
     """Use up to three quarters of the ballast, because reads wait for a leader's store."""
-    keep = space.ballast.size // 4  # for DeleteTable and the next start
+    keep = space.ballast_for_metadata
     if space.ballast.held > keep:
         async with space.lend_ballast(executor, keep):
             hosted.applying.retry()

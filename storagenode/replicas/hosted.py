@@ -32,7 +32,15 @@ from trizone.replication.messages import Append, AppendReply, Entry, Message, Vo
 from trizone.replication.node.freshness import Freshness
 from trizone.replication.replica import Replica
 from trizone.storagenode.core.log_errors import LogContradicted
-from trizone.storagenode.core.store_errors import DAMAGE, MapFull, StoreBroken, StoreError, StoreFull, StoreLocked
+from trizone.storagenode.core.store_errors import (
+    DAMAGE,
+    MapFull,
+    SpaceLent,
+    StoreBroken,
+    StoreError,
+    StoreFull,
+    StoreLocked,
+)
 from trizone.storagenode.replicas.apply_queue import ApplyQueue, RoomSearch
 from trizone.storagenode.replicas.context import ReplicaContext, ReplicaEvents
 from trizone.storagenode.replicas.errors import ReplicaErrors
@@ -532,8 +540,8 @@ class HostedReplica:
         if self.errors.halt is not None and not self._context.may_defer():
             self.lose_state()
             return
-        if self._context.space.is_lending and self.replica.role != "leader":
-            raise StoreFull("the only free space is that of the ballast")
+        if self._context.space.is_lending and not self._context.space.shares_loan(leads=self.replica.role == "leader"):
+            raise SpaceLent("the only free space is that of the ballast")
         try:
             self.partition.apply(entries)
         except StoreLocked:  # one of them has named keys that are not in memory
@@ -549,7 +557,7 @@ class HostedReplica:
             self.events.damaged(self, Damage.STORE, f"its store cannot be written ({error})")
         elif isinstance(error, StoreFull):
             context = self._context
-            if not isinstance(error, MapFull):
+            if not isinstance(error, MapFull | SpaceLent):
                 context.space.write_failed(error)
             if self.applying.room_search is None:
                 self.applying.room_search = RoomSearch.TRYING

@@ -367,6 +367,8 @@ class Peers:
                     if len(self._early_leaders) > EARLY_VOTES_MAX:
                         del self._early_leaders[next(iter(self._early_leaders))]
             elif hosted.applying.held and hosted.replica.follows(append.epoch) and self._cold_commits.is_behind(hosted):
+                if not hosted.could_lead:
+                    batch.stateless(append.partition)
                 batch.reply(append.partition, None)  # the leader tries again after its next beat
             else:
                 hosted.nodes[append.from_replica] = frame.from_node

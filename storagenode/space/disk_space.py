@@ -47,6 +47,7 @@ class DiskSpace:
         """The log's size above which growing writes are refused. The log's trimmer adapts it to the data."""
         self.ballast = Ballast(disk, settings.data, node_ballast_bytes(settings.log_segment_bytes))
         self.is_lending = False
+        self._kept_in_loan = 0
         """Whether the free space is the ballast's, so that writes which can wait must not take it."""
         self._loan = asyncio.Lock()
         self._settings = settings
@@ -135,7 +136,7 @@ class DiskSpace:
     async def lend_ballast(self, executor: BlockingExecutor, keep: int) -> AsyncIterator[None]:
         """Free all but `keep` bytes of the ballast for a block on the event loop, and then take back what is left."""
         async with self._loan:
-            self.is_lending = True
+            self.is_lending, self._kept_in_loan = True, keep
             try:
                 before = await executor.run(partial(self.ballast.release, keep))
                 try:
@@ -144,6 +145,20 @@ class DiskSpace:
                     await executor.run(partial(self.ballast.take_back, before))
             finally:
                 self.is_lending = False
+
+    @property
+    def ballast_for_metadata(self) -> int:
+        """The part of the ballast that no store may use: it is for DeleteTable and the next start."""
+        return self.ballast.size // 4
+
+    def shares_loan(self, *, leads: bool) -> bool:
+        """Return whether a replica's store may use the space of the running loan."""
+        return leads and self._kept_in_loan >= self.ballast_for_metadata
+
+    async def between_loans(self, write: Callable[[], None]) -> None:
+        """Run `write` after the loans that were asked for so far, and before any later one."""
+        async with self._loan:
+            write()
 
     async def run(self, executor: BlockingExecutor) -> None:
         """Empty the trash and refill the ballast until cancelled."""

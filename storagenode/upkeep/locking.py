@@ -18,7 +18,7 @@ import logging
 from typing import Final
 
 from trizone.cluster.runtime.waiting import wait_at_most
-from trizone.storagenode.core.store_errors import DAMAGE, StoreFull, StoreLocked
+from trizone.storagenode.core.store_errors import DAMAGE, MapFull, StoreFull, StoreLocked
 from trizone.storagenode.replicas.health import Damage
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.incidents import ReplicaWork
@@ -138,7 +138,7 @@ class Locking:
             if replica.role == "leader" and machine.applied.position < replica.last_position:
                 return STEP_SECONDS  # a new machine would decide writes without knowing those in flight
             hosted.unlock()
-        except StoreLocked:  # a deferred entry has named newer keys
+        except (StoreLocked, MapFull):  # a deferred entry has named newer keys, or the map has yet to grow
             return CHECK_SECONDS
         except StoreFull as error:
             self._space.write_failed(error)

@@ -124,3 +124,18 @@ def test_the_pages_of_a_load_are_written_back_early_and_those_of_clients_are_not
         patch("trizone.storagenode.replicas.young_stores.YOUNG_SECONDS", 0),
     ):
         run(1, story, **NO_SNAPSHOTS)
+
+
+@pytest.mark.parametrize(("leads", "kept_share"), [(False, 0.5), (True, 0)], ids=["follower", "last quarter"])
+def test_a_store_that_may_not_use_a_loan_waits_for_its_end_and_is_not_called_full(leads, kept_share):
+    async def story(world):
+        await with_old_checkpoint(world)
+        member = next(each for each in world.cluster.nodes if each.hosted_of(TABLE)[0].serving == leads)
+        (hosted,), space = member.hosted_of(TABLE), member.node.space
+        async with space.lend_ballast(member.executors[1], int(space.ballast.size * kept_share)):
+            await world.write(1)
+            assert await until(lambda: hosted.applying.paused, 1, 0.01)
+            assert not await until(lambda: hosted.out_of_space or space.short, 1)
+        assert await until(lambda: not hosted.applying.entries, 0.01, 0.001)
+
+    run(1, story, **NO_SNAPSHOTS)

@@ -73,8 +73,13 @@ class CachedFile:
         size = self.page_bytes
         for extent in extents[:-1]:
             os.posix_fadvise(self._descriptor, extent.start * size, len(extent) * size, os.POSIX_FADV_WILLNEED)
+        flag = ctypes.create_string_buffer(1)
         for extent in reversed(extents):
-            os.pread(self._descriptor, len(extent) * size, extent.start * size)
+            # Once the last has come, most others have too. Asking is cheaper than passing the interpreter's lock on.
+            at = extent.start * size
+            is_known = len(extent) == 1 and at < self._mapped_bytes and not _libc.mincore(self._address + at, 1, flag)
+            if not (is_known and flag.raw[0] & 1):
+                os.pread(self._descriptor, len(extent) * size, extent.start * size)
 
     def _has(self, offset: int) -> bool:
         if offset >= self._mapped_bytes:
