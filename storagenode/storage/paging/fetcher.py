@@ -23,8 +23,8 @@ from trizone.storagenode.storage.store import Store
 
 LANES: Final = 3
 LANE_READS: Final = 16
-LANE_READS_BESIDE_LOG: Final = 6
-"""The size of a batch while the log is being written. At 3,000 IOPS, all lanes then delay a write by 6 ms."""
+LANE_READS_BESIDE_LOG: Final = 8
+"""The size of a batch while the log is being written. At 3,000 IOPS, all lanes then delay a write by 8 ms."""
 PAGES_PER_READ: Final = 16
 """A large read counts as one more for so many pages."""
 TURN_READS: Final = 4

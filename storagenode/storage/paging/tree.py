@@ -111,12 +111,15 @@ class TreeSearch:
                 left.append(rest)
         return left
 
-    def _page(self, number: int) -> bytes | None:
-        """Return a page, or note that it is missing."""
+    def _page(self, number: int, *, is_needed: bool = True) -> bytes | None:
+        """Return a page, or note that it is missing. One whose content is not needed may be left unread."""
         if number in self._seen:
             page = self._seen[number]
         elif number > self._shape.last_page:
             raise _NoSuchPageError
+        elif not is_needed:
+            self.missing += self._file.absent(number, 1)
+            return None
         else:
             page = self._seen[number] = self._file.page(number)
         if page is None:
@@ -137,11 +140,18 @@ class TreeSearch:
             number = _child(page, index)
         return number
 
-    def _next_leaves(self, path: _Path, step: int) -> Iterator[tuple[int, bytes]]:
-        """Yield the leaves after (1) or before (-1) that of `path`, each with the key that divides it from the last."""
+    def _next_leaves(self, path: _Path, step: int) -> Iterator[tuple[int, bytes, int]]:
+        """Yield the leaves after (1) or before (-1) that of `path`, in order.
+
+        Each comes with the branch and the index of the key that divides it from the one before.
+        """
         path, height = path.copy(), len(path)
         while path:
             page, index = path.pop()
+            if len(path) + 1 == height:  # the usual case: further children of the same branch
+                for at in range(index + step, _count(page) if step > 0 else -1, step):
+                    yield _child(page, at), page, max(at, at - step)
+                continue
             if not 0 <= index + step < _count(page):
                 continue
             path.append((page, index + step))
@@ -149,7 +159,7 @@ class TreeSearch:
                 if (branch := self._page(_child(*path[-1]))) is None:
                     return
                 path.append((branch, 0 if step > 0 else _count(branch) - 1))
-            yield _child(*path[-1]), _key(page, max(index, index + step))
+            yield _child(*path[-1]), page, max(index, index + step)
 
     def _row(self, key: bytes, access: RowAccess, fetched_leaf: int = 0) -> int | None:
         """Check the pages of one row. If its leaf is missing, return that leaf's number for the next search."""
@@ -182,7 +192,7 @@ class TreeSearch:
         if 0 <= index < _count(leaf):
             self._value(leaf, index)
             return
-        for number, _ in islice(self._next_leaves(path, -1 if index < 0 else 1), 1):
+        for number, _, _ in islice(self._next_leaves(path, -1 if index < 0 else 1), 1):
             if (page := self._page(number)) is not None:
                 self._value(page, _count(page) - 1 if index < 0 else 0)
 
@@ -206,7 +216,8 @@ class TreeSearch:
             return None
         budget, leaves = _RangeBudget(wanted, self._shape, self._file.page_bytes), self._next_leaves(path, step)
         for passed in range(LEAVES_MAX):
-            if (leaf := self._page(number)) is None:
+            # After a miss the range is searched again anyway, so its other leaves need not be parsed now.
+            if (leaf := self._page(number, is_needed=not budget.has_missed)) is None:
                 budget.pass_missing_leaf()
                 if wanted.goes_on:
                     self._read_on(number, step)
@@ -222,13 +233,16 @@ class TreeSearch:
                 return budget.rest_of_group()
             if (following := next(leaves, None)) is None:
                 return None
-            number, divider = following
-            if leaf is None and budget.is_beyond(divider):  # the missing leaf may have the row after the range
+            number, branch, divider = following
+            # The missing leaf may have the row after the range.
+            if leaf is None and budget.is_beyond(_key(branch, divider)):
                 return None
-        return budget.rest_from(divider)
+        return budget.rest_from(_key(branch, divider))
 
     def _read_on(self, number: int, step: int) -> None:
         """If the leaves up to this missing one are neighbours in the file, want the following pages too."""
+        if self.missing[-2:] != [number - step, number]:
+            return
         run = range(number - step * (RUN_LEAVES - 1), number + step, step)
         if self.missing[-RUN_LEAVES:] == list(run) and number not in self._ahead:
             first = number if step > 0 else max(0, number - RUN_AHEAD_PAGES)
@@ -237,7 +251,8 @@ class TreeSearch:
 
     def _reaches_end(self, leaf: bytes, indexes: range, budget: _RangeBudget) -> bool:
         """Check these rows of a leaf as far as the budget goes. Return whether one lies beyond the range."""
-        ends_here = bool(indexes) and budget.is_beyond(_key(leaf, indexes[-1]))
+        last_key = _key(leaf, indexes[-1]) if indexes else b""
+        ends_here = bool(indexes) and budget.is_beyond(last_key)
         rows = size = 0
         for index in indexes[: max(0, budget.rows)]:
             rows += 1
@@ -246,7 +261,7 @@ class TreeSearch:
                 return True
             if size >= budget.size:
                 break
-        budget.pass_leaf(rows, size, _key(leaf, indexes[rows - 1]) if rows else b"")
+        budget.pass_leaf(rows, size, last_key if rows in (0, len(indexes)) else _key(leaf, indexes[rows - 1]))
         return ends_here and budget.has_missed
 
 
