@@ -13,6 +13,7 @@ from bench.servers.jobs import JOBS
 from bench.servers.loads import LOADS
 from bench.servers.measuring import COLD_START
 from bench.servers.tables import INDEXED
+from trizone.cluster.settings import StorageNodeSettings
 
 GROUPS = {"loads": [*LOADS], "jobs": [COLD_START, *JOBS]}
 NAMES = [*GROUPS, *GROUPS["loads"], *GROUPS["jobs"]]
@@ -31,7 +32,7 @@ def make_parser(description: str) -> argparse.ArgumentParser:
     add("--light-puts", action="store_true", help="the small table gets puts beside loads too, as beside jobs")
     add("--no-settle", action="store_true", help="do not wait for the hand-overs that follow a start")
     add = parser.add_argument_group("data").add_argument
-    add("--items", type=_number(int, 200), default=150_000, help="of the large table (150000)")
+    add("--items", type=_number(int, 200), default=150_000, help="of the large table, 2 MB or more (150000)")
     add("--indexed-items", type=_number(int, 0), default=0, help="of a table with indexes, a stream and expiry (0)")
     add("--item-bytes", type=_number(int, 100, 400_000), default=1_000, help="(1000)")
     add("--keep", type=Path, metavar="FOLDER", help="keep the loaded data here, or use what is here")
@@ -57,6 +58,8 @@ def parse(parser: argparse.ArgumentParser, arguments: Sequence[str] | None) -> a
         parser.error(f"--items times --item-bytes must be at least {ITEMS_BYTES_MIN}")
     if options.json and not options.json.parent.is_dir():
         parser.error(f"there is no folder {options.json.parent} for --json")
+    if options.keep and options.keep.exists() and not options.keep.is_dir():
+        parser.error(f"{options.keep} for --keep is no folder")
     impossible = set() if options.indexed_items else ON_INDEXED
     if asked := impossible.intersection(options.only):
         parser.error(f"set --indexed-items to measure {', '.join(sorted(asked))}")
@@ -77,6 +80,8 @@ def _setting(text: str) -> tuple[str, object]:
     name, _, value = text.partition("=")
     if not (name and value):
         raise argparse.ArgumentTypeError("must be NAME=VALUE")
+    if name not in StorageNodeSettings.__struct_fields__:
+        raise argparse.ArgumentTypeError(f"storage nodes have no setting {name}")
     try:
         return name, tomllib.loads(f"value = {value}")["value"]
     except tomllib.TOMLDecodeError:

@@ -36,6 +36,7 @@ EXCEPTIONS = {
         "tests/chaos/test_zones.py::test_links_of_every_kind_are_cut_and_lose_packets",
         "tests/chaos/test_zones.py::test_a_slow_link_slows_its_own_zone_only",
         "tests/integration/api/test_index_wait.py::test_none_of_10_000_queries_misses_its_put_with_default_settings",
+        "tests/integration/benchmarks/test_servers.py::test_every_*",
         "tests/property/replication/test_membership.py::test_membership_changes_are_safe_for_many_seeds",
         "tests/property/replication/test_replication.py::test_snapshots_restore_replicas_for_many_seeds",
         "tests/property/replication/test_replication.py::test_replication_is_safe_for_many_seeds",

@@ -6,6 +6,7 @@ import signal
 import subprocess
 import sys
 from contextlib import contextmanager, suppress
+from functools import partial
 from pathlib import Path
 
 import pytest
@@ -31,7 +32,10 @@ def benchmark(folder, kept, *arguments):
     sizes = ["--items=3000", "--indexed-items=200", "--seconds=0.2", f"--keep={kept}", f"--json={kept}/found.json"]
     command = [sys.executable, "-m", "bench.servers", *sizes, *arguments]
     variables = os.environ | {"TMPDIR": str(folder)}
-    with subprocess.Popen(command, cwd=ROOT, env=variables, stdout=subprocess.PIPE, text=True) as process:
+    hears_interrupts = partial(signal.signal, signal.SIGINT, signal.SIG_DFL)  # a background shell ignores them
+    with subprocess.Popen(
+        command, preexec_fn=hears_interrupts, cwd=ROOT, env=variables, stdout=subprocess.PIPE, text=True
+    ) as process:
         try:
             yield process
         finally:
@@ -86,6 +90,8 @@ def test_an_interrupted_run_cleans_up(tmp_path, kept):
         ("--items=500", "at least"),
         ("--seconds=nan", "between"),
         ("--set=scrub_interval", "NAME=VALUE"),
+        ("--set=foo=1", "no setting foo"),
+        (f"--keep={sys.executable}", "is no folder"),
         ("--json=no/such/file", "no folder"),
     ],
 )
