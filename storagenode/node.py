@@ -149,6 +149,7 @@ class StorageNode:
             self.load.level.note_page_wait,
             seams.page_faults,
         )
+        self.loop_page_faults = seams.loop_page_faults
         self.cold_commits = ColdCommits(seams.clock, self.tasks)
         self.keys = NodeKeys(seams.ring)
         self._metrics_address = ""
@@ -491,7 +492,7 @@ class StorageNode:
     def _build_serving(self, parts: NodeParts) -> None:
         settings, clock, tasks, space, replicas = self.settings, self.clock, self.tasks, self.space, self.replicas
         pressure = Pressure(parts)
-        meter = Meter(parts, self._seams.cpu_seconds, self._seams.loop_page_faults)
+        meter = Meter(parts, self._seams.cpu_seconds, self.loop_page_faults, self._seams.core_wait_seconds)
         self.monitor = ImpairmentMonitor(parts, pressure, meter, self.report_soon)
         archive = ArchiveFeeds(parts, self.feeds.loop)
         executor = self._seams.search_executor or parts.executor

@@ -29,7 +29,7 @@ def paging_metrics(node: StorageNode) -> Iterator[Metric]:
     yield CounterMetricFamily(
         f"{_PREFIX}loop_page_faults",
         "Times that the event loop itself waited for a page, and all tables with it.",
-        node.monitor.totals.loop_faults,
+        node.loop_page_faults(),
     )
     short = GaugeMetricFamily(f"{_PREFIX}short_of", "1 while this resource limits the node.", labels=("resource",))
     for each in Shortage:

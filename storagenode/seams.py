@@ -54,6 +54,8 @@ class Seams:
     """Counts how often the process has waited for a mapped page. Pages are fetched only once it has."""
     loop_page_faults: Callable[[], int] = lambda: 0
     """The same for the event loop's thread, on which it is called."""
+    core_wait_seconds: Callable[[], float] = lambda: 0.0
+    """Returns for how long the event loop's thread has waited for a core."""
     lazy_partitions: bool = False
     """Whether a new partition may stay unopened until its first request. Only a single-process cluster sets it."""
     cpu_seconds: Callable[[], float] = lambda: 0.0

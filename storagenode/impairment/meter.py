@@ -35,7 +35,13 @@ class _LoopTotals(NamedTuple):
 class Meter:
     """Turns running totals into recent measurements. `cpu_seconds` returns the CPU time that the process has used."""
 
-    def __init__(self, parts: NodeParts, cpu_seconds: Callable[[], float], loop_faults: Callable[[], int]) -> None:
+    def __init__(
+        self,
+        parts: NodeParts,
+        cpu_seconds: Callable[[], float],
+        loop_faults: Callable[[], int],
+        core_wait_s: Callable[[], float],
+    ) -> None:
         self.slowest_round_trip_s = 0.0
         self.has_flushed = False
         """Whether a flush has ended between the last two readings."""
@@ -45,6 +51,7 @@ class Meter:
         self._pages = parts.pages
         self._cpu_seconds = cpu_seconds
         self._loop_faults = loop_faults
+        self._core_wait_s = core_wait_s
         self._timer_interval_s = parts.settings.beat_interval / CHECKS_PER_BEAT
         self._totals: deque[_LoopTotals] = deque()
         self._flushes, self._flush_total_s, self._probes = 0, 0.0, 0
@@ -77,6 +84,7 @@ class Meter:
             pages.client_waits,
             sum(pages.waited_s[each] for each in of_clients),
             pages.reads,
+            self._core_wait_s(),
         )
 
     def _loop_shares(self, now: float) -> tuple[float, float]:

@@ -50,7 +50,7 @@ class ImpairmentMonitor:
         self.times_impaired = 0
         self.signs = Signs()
         """The latest measurements."""
-        self.totals = ResourceTotals()
+        self._totals = ResourceTotals()
         self._shortage: tuple[Shortage | None, str] = None, ""
         self._settings = parts.settings
         self._clock = parts.clock
@@ -72,7 +72,7 @@ class ImpairmentMonitor:
         space = self._space
         # Disks often fill up together. Peers get the time to notice and say so, since elections need space too.
         grace_s = 2 * CHECK_INTERVAL_S + 2 * self._settings.beat_interval
-        self.totals = self._meter.totals(self._clock.boottime())
+        self._totals = self._meter.totals(self._clock.boottime())
         while True:
             now = self._clock.boottime()
             space.measure(log_is_short=self._flusher.short_of_space)
@@ -103,7 +103,7 @@ class ImpairmentMonitor:
         self._vitals.has_clients = self._level.current() >= LoadLevel.LIGHT
         peers = self._peers_in_other_zones()
         self._judge.examine(found, peers, now)
-        if now - self.totals.seconds >= WINDOW_S:
+        if now - self._totals.seconds >= WINDOW_S:
             self._look_for_shortage(now)
         # A suspicion is a delay that clients would notice, and that the node's own load does not explain.
         is_suspect = self._judge.reason is not None or bool(found.unexplained.suspicions())
@@ -120,8 +120,8 @@ class ImpairmentMonitor:
             self._flusher.probe()
 
     def _look_for_shortage(self, now: float) -> None:
-        before, self.totals = self.totals, self._meter.totals(now)
-        self._shortage = shortage_between(before, self.totals)
+        before, self._totals = self._totals, self._meter.totals(now)
+        self._shortage = shortage_between(before, self._totals)
         if self._shortage[0] is not None:
             self._publish(now)
 

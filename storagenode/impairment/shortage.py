@@ -13,6 +13,7 @@ from trizone.storagenode.impairment.signs import FLOORS, OWN_WORK_FACTOR
 
 WINDOW_S: Final = 5.0
 CPU_SHARE_MIN: Final = 0.9
+CORE_WAIT_SHARE_MIN: Final = 0.3
 LOOP_FAULTS_MIN: Final = 100
 """Page faults of the event loop in a second. On a cloud volume they take a tenth of its time."""
 WAITING_MIN: Final = 1.0
@@ -30,6 +31,7 @@ class ResourceTotals(NamedTuple):
     waits: float = 0
     waited_s: float = 0.0
     reads: float = 0
+    core_wait_s: float = 0.0
 
 
 def shortage_between(first: ResourceTotals, last: ResourceTotals) -> tuple[Shortage | None, str]:
@@ -42,6 +44,8 @@ def shortage_between(first: ResourceTotals, last: ResourceTotals) -> tuple[Short
     if rate.cpu_s >= CPU_SHARE_MIN or FLOORS[Impairment.SLOW_PROCESS] <= rate.late_s <= OWN_WORK_FACTOR * rate.cpu_s:
         return Shortage.CPU, f"{cpu}, and reads from its disk {rate.reads:,.0f} times a second"
     if rate.waited_s >= max(WAITING_MIN, WAIT_MIN_S * rate.waits):
+        if rate.core_wait_s >= CORE_WAIT_SHARE_MIN:
+            return Shortage.CPU, f"{cpu}, and waits for one {rate.core_wait_s:.0%} of the time"
         wait_ms = 1000 * rate.waited_s / rate.waits
         return (
             Shortage.MEMORY,

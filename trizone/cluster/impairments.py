@@ -39,6 +39,6 @@ class Shortage(StrEnum):
 
 
 SHORTAGE_REMEDIES: Final[dict[str, str]] = {
-    Shortage.MEMORY: "Give it more memory or a disk with more IOPS, or add nodes. More CPU would not help.",
+    Shortage.MEMORY: "Unless it has just started, give it more memory or a disk with more IOPS, or add nodes.",
     Shortage.CPU: "Give it a whole core of its own, or add nodes.",
 }

@@ -90,6 +90,7 @@ class TreeSearch:
         self._file = file
         self._shape = shape
         self._ahead = range(0)
+        self._deleted_bytes: dict[int, int] = {}  # by leaf
         self._seen: dict[int, bytes | None] = {}
 
     def unfinished(self, lookups: Sequence[RowLookup]) -> list[RowLookup]:
@@ -179,9 +180,11 @@ class TreeSearch:
             size = self._value(leaf, above - 1)
             if access is RowAccess.DELETE:
                 self._neighbour(path, leaf, above)  # where the cursor ends up
-            if access is RowAccess.DELETE and path and _is_sparse_without(leaf, len(key) + size):
-                parent, index = path[-1]
-                self._page(_child(parent, index - 1 if index else 1))
+                inline_bytes = size if size < len(leaf) // 2 else 0
+                deleted = self._deleted_bytes[number] = self._deleted_bytes.get(number, 0) + len(key) + inline_bytes
+                if path and _is_sparse_without(leaf, deleted):
+                    parent, index = path[-1]
+                    self._page(_child(parent, index - 1 if index else 1))
         elif access is RowAccess.READ:
             self._neighbour(path, leaf, above - 1)
             self._neighbour(path, leaf, above)
@@ -353,7 +356,6 @@ def _first_from(leaf: bytes, key: bytes) -> int:
 
 
 def _is_sparse_without(leaf: bytes, row_bytes: int) -> bool:
-    """Return whether LMDB may rebalance a leaf that loses a row. It does so below a quarter of a page."""
+    """Return whether LMDB may rebalance a leaf that loses some rows. It does so below a quarter of a page."""
     lower, upper = _free_space(leaf)
-    inline_bytes = row_bytes if row_bytes < len(leaf) // 2 else 0
-    return bool(len(leaf) - (upper - lower) - inline_bytes < len(leaf) // 3)
+    return bool(len(leaf) - (upper - lower) - row_bytes < len(leaf) // 3)

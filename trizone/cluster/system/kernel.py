@@ -69,3 +69,11 @@ def _rows(path: str) -> list[list[str]]:
         return [line.split(maxsplit=6) for line in Path(path).read_text().splitlines() if line]
     except OSError:
         return []
+
+
+def core_wait_seconds() -> float:
+    """Return for how long the calling thread has been ready to run without a core; 0 where that is unknown."""
+    try:
+        return int(Path("/proc/thread-self/schedstat").read_bytes().split()[1]) / 1e9
+    except (OSError, IndexError, ValueError):
+        return 0.0

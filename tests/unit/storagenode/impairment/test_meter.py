@@ -13,7 +13,7 @@ from trizone.storagenode.impairment.meter import Meter
 def test_the_last_flushes_count_while_the_disk_is_idle_unless_it_is_never_probed(ephemeral, disk_s):
     async def story():
         node = LoneNode(ephemeral=ephemeral)
-        meter = Meter(node.parts, lambda: 0.0, lambda: 0)
+        meter = Meter(node.parts, lambda: 0.0, lambda: 0, lambda: 0.0)
         for seconds in (0.125, 0.375):
             node.flusher.flushes += 1
             node.flusher.seconds.add(seconds)

@@ -129,7 +129,7 @@ def test_a_rehearsal_finds_rows_that_depend_on_other_rows(cold):
 
 def test_a_write_with_deletes_and_forgotten_changes(tmp_path):
     cold = ColdStore(tmp_path)
-    items = {key: item(key) for key in SORTED[::50]} | dict.fromkeys(SORTED[10::50])
+    items = {key: item(key) for key in SORTED[::50]} | dict.fromkeys(SORTED[10::50] + SORTED[111:118])
     items |= {key + b"new": item(key + b"new") for key in SORTED[30::50]}
     batch = WriteBatch(Applied(401, 1), items, rows={layout.token_key(KEYS[5][:16]): None}, forget_changes_to=40)
     with closing(cold.store):
