@@ -16,6 +16,7 @@ goes.
 from __future__ import annotations
 
 import struct
+import sys
 from collections.abc import Callable, Sequence
 from contextlib import closing
 from dataclasses import dataclass, field, replace
@@ -27,6 +28,8 @@ from trizone.dynamo.expiry import PAST_SECONDS_MAX, expires_at, needle_of
 from trizone.dynamo.keys import next_key
 from trizone.dynamo.table import Table
 from trizone.storagenode.storage import layout
+from trizone.storagenode.storage.paging.lookups import RowRange
+from trizone.storagenode.storage.paging.probe import RowProbe
 from trizone.storagenode.storage.store import StoreRows, WriteBatch
 
 EXPIRY: Final = 30
@@ -102,6 +105,14 @@ class Expiry:
         low = after + b"\0" if after else layout.expiry_key(self.generation, max(0, now - PAST_SECONDS_MAX), b"")
         with closing(store.rows(low, layout.expiry_key(self.generation, now, b""))) as rows:
             return [key for key, _ in islice(rows, count)]
+
+    def expect_step(self, probe: RowProbe) -> None:
+        """Tell the probe which rows `next_step` will read."""
+        if not self.purged:
+            high = layout.expiry_key(self.generation, 0, b"")
+            probe.expect_range(RowRange(layout.EXPIRY, high, STEP_ROWS, sys.maxsize))
+        if not self.filled:
+            probe.expect_items(self.through, STEP_ROWS, sys.maxsize)
 
     def next_step(self, store: StoreRows) -> bytes:
         """The next backfill or cleanup entry."""

@@ -35,6 +35,7 @@ SWEEP_ROWS_MAX: Final = 5_000
 STEPS_MAX: Final = 50
 """Maximum backfill steps of an expiry index per sweep."""
 STEP_POLL_INTERVAL_S: Final = 0.005
+CATCH_UP_POLLS: Final = 200
 
 
 class TimeToLive:
@@ -99,7 +100,8 @@ class TimeToLive:
             expect_step(None, STEP_ROWS, probe)
         elif verification is not None:
             expect_step(verification, STEP_ROWS, probe)
-        expiry.next_step(probe.rehearsal)
+        else:
+            expiry.expect_step(probe)
 
     def _is_verified(self, hosted: HostedReplica, generation: int) -> bool:
         """Take one step in verifying the store, and return whether it has passed.
@@ -111,9 +113,11 @@ class TimeToLive:
         checked_term, verification = self._verifications.get(hosted.partition_id, (None, None))
         if checked_term != term:
             verification = Verification(hosted.store)
-        has_passed = verification is None or verification.step()
+        elif verification is None:
+            return True
+        has_passed = verification.step()
         self._verifications[hosted.partition_id] = term, None if has_passed else verification
-        return has_passed
+        return has_passed and not hosted.pages.is_cold  # otherwise the backfill first needs its own pages
 
     async def _delete_expired(self, hosted: HostedReplica, spares: bool) -> bool:
         """Propose the deletes of expired items, in batches. Return whether nothing more can be deleted now."""
@@ -134,9 +138,8 @@ class TimeToLive:
             self._spared.setdefault(hosted.partition_id, set()).update(spared)
             _expire(hosted, [key for key in keys if key not in spared], int(self._clock.wall() * 1000))
             after = rows[-1]
-            # Clients' writes wait behind the deletes whose pages are being fetched.
-            while len(hosted.applying.held) > BATCH_ROWS and hosted.owns_keys:  # noqa: ASYNC110
-                await asyncio.sleep(STEP_POLL_INTERVAL_S)
+            if hosted.pages.is_cold and not await _catches_up(hosted):
+                return False
             await asyncio.sleep(0)
         return False
 
@@ -146,6 +149,19 @@ class TimeToLive:
         if stored is None:
             return False
         return self._clock.wall() - stamp_milliseconds(header_of(stored).stamp) / 1000 < self._interval
+
+
+async def _catches_up(hosted: HostedReplica) -> bool:
+    """Wait until the proposed entries have their pages, and return False if that takes long.
+
+    Otherwise deletes would be proposed far faster than a cold store applies them, and clients would wait behind them.
+    """
+    position, queue = hosted.replica.last_position, hosted.applying
+    for _ in range(CATCH_UP_POLLS):
+        if not hosted.owns_keys or hosted.replica.applying - len(queue.held) >= position:
+            return True
+        await asyncio.sleep(STEP_POLL_INTERVAL_S)
+    return False
 
 
 def _expect_due(hosted: HostedReplica, now: int, after: bytes, probe: RowProbe) -> None:

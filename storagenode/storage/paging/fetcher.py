@@ -28,6 +28,8 @@ LANE_READS_BESIDE_LOG: Final = 8
 PAGES_PER_READ: Final = 16
 """A large read counts as one more for so many pages."""
 TURN_READS: Final = 4
+TURN_S: Final = 0.004
+"""How long all searches together may occupy one turn of the event loop. A round that has begun is finished."""
 OPEN_STORES_MAX: Final = 64
 """So many stores keep a file descriptor for their checks."""
 COLD_S: Final = 10.0
@@ -105,6 +107,7 @@ class PageFetcher:
         self._queues: dict[tuple[StorePages, FetchPurpose], deque[PageFetch]] = {}  # in the order of their turns
         self._open: dict[StorePages, None] = {}
         self._lanes = 0
+        self._searched_s = 0.0
         self._batches_begun: list[float] = []
         self._lane_reads = LANE_READS_BESIDE_LOG
         self._cold_until = 0.0
@@ -154,9 +157,12 @@ class PageFetcher:
         at_once: bool = True,
     ) -> PageFetch | None:
         """As `start`, for frequent work on a store with `checks_due`. Unless `at_once`, a lane begins the search."""
-        self._keep_open(store.pages)
-        probe = RowProbe(store, forecast)
-        extents = probe.next_extents() if at_once else []
+        probe, extents = RowProbe(store, forecast), []
+        if at_once and purpose is FetchPurpose.REQUEST:  # requests count against their own turn
+            self._keep_open(store.pages)
+            extents = probe.next_extents()
+        elif at_once and self._searched_s < TURN_S:
+            extents = self._search(store.pages, probe)
         if probe.is_done:
             return None
         fetch = PageFetch(store.pages, probe, purpose, on_done, self._clock.boottime())
@@ -181,6 +187,19 @@ class PageFetcher:
             fetch.cancel()
         return fetch.reads
 
+    def _search(self, pages: StorePages, probe: RowProbe) -> list[Extent]:
+        """Run one round of a probe, and count its time against this turn of the event loop."""
+        self._keep_open(pages)
+        began = self._clock.boottime()
+        extents = probe.next_extents()
+        if (seconds := self._clock.boottime() - began) and not self._searched_s:
+            asyncio.get_running_loop().call_soon(self._begin_turn)
+        self._searched_s += seconds
+        return extents
+
+    def _begin_turn(self) -> None:
+        self._searched_s = 0.0
+
     def _keep_open(self, pages: StorePages) -> None:
         if pages not in self._open:
             self._open[pages] = None
@@ -204,6 +223,8 @@ class PageFetcher:
                     self._add_lane()
                 await self._read(extents)
                 for fetch in reversed(fetches):  # the oldest ends up first in its queue again
+                    while self._searched_s >= TURN_S:  # noqa: ASYNC110  it waits for the next turn
+                        await asyncio.sleep(0)
                     fetch.reading -= 1
                     if not (fetch.reading or fetch.extents or fetch.is_done):
                         self._next_round(fetch)
@@ -240,8 +261,7 @@ class PageFetcher:
             self._batches_begun.remove(began_at)
 
     def _next_round(self, fetch: PageFetch) -> None:
-        self._keep_open(fetch.pages)
-        fetch.extents = fetch.probe.next_extents()
+        fetch.extents = self._search(fetch.pages, fetch.probe)
         if not fetch.probe.is_done:
             self._queue_of(fetch).appendleft(fetch)
             return
