@@ -14,10 +14,13 @@ from zlib import crc32
 
 from tests.simulation.harness import cluster
 from tests.support.simulated.machine import SimulatedExecutor, Slowness
+from trizone.dynamo.codec import CorruptItem
+from trizone.storagenode.core.store_errors import StoreError
 from trizone.storagenode.seams import Seams
 from trizone.storagenode.storage import lmdb_environment
 from trizone.storagenode.storage.memory_environment import MemoryEnvironment
 from trizone.storagenode.storage.memory_store import MemoryStore
+from trizone.storagenode.storage.paging import probe
 from trizone.storagenode.storage.paging.fetcher import FAULTS_MIN
 from trizone.storagenode.storage.paging.lookups import EvictablePages
 
@@ -74,6 +77,12 @@ class ColdPages(EvictablePages):
         pass
 
 
+def _report_bug(message, exc_info):
+    """Fail the run if a forecast raises what no store would. A node only loses time by that, so nobody would notice."""
+    if not isinstance(exc_info, StoreError | CorruptItem):
+        probe._log.error("%s: %r", message, exc_info, exc_info=exc_info)
+
+
 @contextmanager
 def cold_pages(coldness):
     """Make all stores cold that simulated nodes open within the block."""
@@ -86,6 +95,7 @@ def cold_pages(coldness):
     with ExitStack() as patches:
         patches.enter_context(patch.object(cluster, "Seams", seams))
         patches.enter_context(patch.object(lmdb_environment, "FilePages", lambda *_: ColdPages(coldness)))
+        patches.enter_context(patch.object(probe._log, "debug", _report_bug))
         for owner in (MemoryStore, MemoryEnvironment):
             pages = cached_property(lambda _: ColdPages(coldness))
             pages.__set_name__(owner, "pages")
