@@ -47,8 +47,8 @@ class DiskSpace:
         """The log's size above which growing writes are refused. The log's trimmer adapts it to the data."""
         self.ballast = Ballast(disk, settings.data, node_ballast_bytes(settings.log_segment_bytes))
         self.is_lending = False
-        self._kept_in_loan = 0
         """Whether the free space is the ballast's, so that writes which can wait must not take it."""
+        self._kept_in_loan = 0
         self._loan = asyncio.Lock()
         self._settings = settings
         self._disk = disk
