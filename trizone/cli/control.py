@@ -6,17 +6,20 @@ import argparse
 import re
 import sys
 from datetime import UTC, datetime
+from pathlib import Path
 from typing import TypeVar
 
 import msgspec
 
 from trizone.cli.guidance.other_clusters import other_cluster
-from trizone.operator_tools.launcher.background import stop
+from trizone.errors import CommandError
+from trizone.operator_tools.launcher.background import launchers_holding, stop
 from trizone.operator_tools.launcher.logs import show_logs
 from trizone.toolkit.client import connect
 from trizone.toolkit.client.server_routes import CLOCK_PATH, RESET_PATH, AdvanceRequest, ClockReply, ResetRequest
-from trizone.toolkit.client.target import add_target, local_directory, locate
+from trizone.toolkit.client.target import DATA_DEFAULT, add_target, local_directory, locate
 from trizone.toolkit.local.data_directory import clusters_in
+from trizone.toolkit.local.ports import HOST
 from trizone.toolkit.terminal.arguments import Parser, duration, number_between
 from trizone.toolkit.terminal.text import printable
 
@@ -73,11 +76,37 @@ def _add_server_options(command: Parser) -> None:
 
 
 def _stop(arguments: argparse.Namespace) -> None:
-    data = local_directory(arguments).absolute()
-    if stop(clusters_in(data)):
-        print("Trizone has stopped.")
-    else:
-        print(printable(f"The cluster in {data} is not running.{other_cluster()}"))
+    if not (launchers := _launchers_at_endpoint(arguments)):
+        data = local_directory(arguments).absolute()
+        if not (launchers := _launchers_in(data)):
+            print(printable(f"The cluster in {data} is not running.{other_cluster()}"))
+            return
+    stop(launchers)
+    print("Trizone has stopped.")
+
+
+def _launchers_at_endpoint(arguments: argparse.Namespace) -> set[int]:
+    """Return the launcher that --port or --endpoint names. Its folder may be gone, or belong to another by now."""
+    from trizone.toolkit.local.discovery import launchers_at  # the other commands may need no asyncio
+
+    if arguments.data is not DATA_DEFAULT:
+        return set()
+    if arguments.endpoint:
+        return launchers_at(arguments.endpoint.host, arguments.endpoint.port)
+    return launchers_at(HOST, arguments.port) if arguments.port else set()
+
+
+def _launchers_in(data: Path) -> set[int]:
+    """Return the launchers that were started with this folder, and those that hold it. Raises CommandError."""
+    from trizone.toolkit.local.discovery import launchers_started_in
+
+    started = launchers_started_in(data)
+    try:
+        return started | launchers_holding(clusters_in(data))
+    except CommandError:  # the folder is gone, empty or damaged
+        if not started:
+            raise
+        return started
 
 
 def _logs(arguments: argparse.Namespace) -> None:

@@ -65,11 +65,16 @@ def is_claimed(name: str) -> bool:
 
 def links_named(name: str) -> list[str]:
     """Return the targets of the links of this name that living processes have put into their claims' folders."""
-    targets = []
+    return list(links_by_folder(name).values())
+
+
+def links_by_folder(name: str) -> dict[Path, str]:
+    """Return the same targets as `links_named`, by the claim's folder."""
+    targets = {}
     with suppress(OSError), _locked(parent := _private_folder()):
         for folder in filter(_has_owner, parent.iterdir()):
             with suppress(OSError):
-                targets.append(os.readlink(folder / name))
+                targets[folder] = os.readlink(folder / name)
     return targets
 
 

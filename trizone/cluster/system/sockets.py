@@ -60,6 +60,14 @@ def is_own_user(connection: socket.socket) -> bool:
     return bool(user == os.geteuid())
 
 
+def peer_process(connection: socket.socket) -> int | None:
+    """Return the id of the process that listens at the other end of such a connection, if the system tells it."""
+    if not has_abstract_sockets():
+        return None
+    pid, _, _ = _CREDENTIALS.unpack(connection.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, _CREDENTIALS.size))
+    return None if pid == os.getpid() else int(pid)  # gVisor answers with the caller's own id
+
+
 def reserve_port(port: int) -> bool:
     """Mark a TCP port as chosen until this process ends, without binding it. False if another process has marked it."""
     # The mark is an abstract socket named after the port, or else the UDP port of the same number.

@@ -56,12 +56,17 @@ def _wait_for(child: int, pipe: int) -> int:
     return max(code, 1)
 
 
-def stop(directories: Sequence[DataDirectory]) -> bool:
-    """Stop the launchers of these clusters and wait for their end. Return False if none ran. Raises CommandError."""
-    launchers = {_launcher_of(directory) for directory in directories if directory.in_use()} - {0}
+def launchers_holding(directories: Sequence[DataDirectory]) -> set[int]:
+    """Return the process ids of the launchers that have locked these folders. Raises CommandError."""
+    return {_launcher_of(directory) for directory in directories if directory.in_use()} - {0}
+
+
+def stop(launchers: set[int]) -> None:
+    """Stop these launchers, which the caller has just identified, and wait for their end. Raises CommandError."""
     for pid in launchers:
         with contextlib.suppress(ProcessLookupError):
             os.kill(pid, signal.SIGTERM)
+            os.kill(pid, signal.SIGCONT)  # after Ctrl-Z, it handles no signal until it continues
     deadline = time.monotonic() + STOP_S
     while running := [pid for pid in launchers if is_running(pid)]:
         if time.monotonic() > deadline:
@@ -69,7 +74,6 @@ def stop(directories: Sequence[DataDirectory]) -> bool:
                 f"Trizone has not stopped within {STOP_S:g} s; end it with: kill -9 {running[0]}", code=1
             )
         time.sleep(PAUSE_S)
-    return bool(launchers)
 
 
 def _launcher_of(directory: DataDirectory) -> int:

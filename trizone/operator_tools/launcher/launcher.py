@@ -49,6 +49,7 @@ from trizone.operator_tools.launcher.console import ConsoleListener
 from trizone.operator_tools.launcher.encryption import SETTING, with_key_file
 from trizone.operator_tools.launcher.greeting import Started, announce_ready, greeting, say
 from trizone.operator_tools.launcher.log_tail import LogTail, follow
+from trizone.operator_tools.launcher.lost_folder import wait_until_lost
 from trizone.operator_tools.launcher.node_faults import serve_node_faults
 from trizone.operator_tools.launcher.options import UpOptions, check_options
 from trizone.operator_tools.launcher.readiness import wait_for_roll_call, wait_until_ready, wait_until_served
@@ -151,6 +152,8 @@ class Launcher:
         raise_small_file_limit()
         self.region = cluster.region
         self._directory = directory
+        self._is_region = regions is not None
+        self._has_lost_folder = False
         self._options = options
         self._host, self._port = holder.getsockname()
         self._log = directory.logs / "launcher.log"
@@ -282,6 +285,8 @@ class Launcher:
         self._write_log("warning", line)
 
     def _write_log(self, level: str, line: str) -> None:
+        if self._directory.is_lost():  # the path may lead to another cluster's log
+            return
         now = datetime.now(UTC).isoformat(timespec="milliseconds").replace("+00:00", "Z")
         with contextlib.suppress(OSError), self._log.open("a", encoding="utf-8", errors="replace") as file:
             file.write(f"{now} {level:7} launcher {line}\n")
@@ -332,6 +337,8 @@ class Launcher:
         if not self.is_ready.is_set() and self._too_many_unfit():
             self._stop.set()
         member.record.pid = self._children[member.name].pid
+        if self._directory.is_lost():  # the path may lead to another cluster's run file
+            return
         try:
             self._directory.write_run(self._run)
             self._is_run_file_stale = False
@@ -356,8 +363,8 @@ class Launcher:
     async def serve(self) -> int:
         """Start all children, supervise them until the run ends, and stop them. The caller handles signals.
 
-        Return 0, or raise CommandError if a child could not use its settings, too many nodes are unfit, or the stack or
-        the seed failed.
+        Return 0, or raise CommandError if a child could not use its settings, too many nodes are unfit, the stack or
+        the seed failed, or the data directory is gone.
         """
         logs = [LogTail(child.command.name, child.command.log, say) for child in self._children.values()]
         logs.append(LogTail("launcher", self._log, lambda _: None))  # only to rotate it; nothing is echoed
@@ -366,16 +373,33 @@ class Launcher:
         tasks = [asyncio.create_task(self._supervise(child)) for child in self._children.values()]
         nodes = {name: child for name, child in self._children.items() if child.command.spare}
         node_faults = serve_node_faults(self._members[0].settings.cluster_id, nodes)
-        try:
-            async with announced(self._host, self._port, self._directory.path), node_faults:
-                await self._start_up()
-                await self._stop.wait()
-        finally:
-            await self._shut_down()
-            await asyncio.gather(*tasks)
-            tails.cancel()
-            self._directory.clear_run()
-            self._write_log("info", "stopped")
+        folder_watch = Tasks().restarting("folder_watch", self._stop_when_folder_is_lost)
+        async with announced(self._host, self._port, self._directory.path, is_region=self._is_region):
+            try:
+                async with node_faults:
+                    await self._start_up()
+                    await self._stop.wait()
+            finally:
+                folder_watch.cancel()
+                await self._shut_down()
+                await asyncio.gather(*tasks)
+                tails.cancel()
+                if not self._directory.is_lost():
+                    self._directory.clear_run()
+                self._write_log("info", "stopped")
+        self._raise_failure()
+        return 0
+
+    async def _stop_when_folder_is_lost(self) -> None:
+        await wait_until_lost(self._directory)
+        self._has_lost_folder = True
+        self._stop.set()
+        await asyncio.Event().wait()  # until `serve` cancels it
+
+    def _raise_failure(self) -> None:
+        """Raise CommandError if the run has ended without being asked to."""
+        if self._has_lost_folder:
+            raise CommandError(f"The data directory {self._directory} was deleted or moved, so Trizone stopped.", 1)
         failures = [f"{name}: {child.failure}" for name, child in self._children.items() if child.failure]
         if self._too_many_unfit():
             if self._was_interrupted:
@@ -385,7 +409,6 @@ class Launcher:
             raise CommandError(failures[0])
         if self._preparation_error:
             raise CommandError(f"{self._preparation_error}, so Trizone stopped; the next start tries again.", 1)
-        return 0
 
     def end(self) -> None:
         """Begin a graceful shutdown."""
@@ -488,6 +511,9 @@ class Launcher:
 
     async def _shut_down(self) -> None:
         """Stop routers first, to end the requests; then nodes, which hand over and flush; then auto-admin."""
+        if self._directory.is_lost():  # they would flush into whatever has the folder's path now
+            for child in self._children.values():
+                child.kill()
         if self._console is not None:
             await self._children["console"].stop(GRACE_S["router"])
         for role, grace_s in GRACE_S.items():

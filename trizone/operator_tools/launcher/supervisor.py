@@ -226,6 +226,7 @@ class Child:
         if process is None or process.returncode is not None:
             return
         self._send(signal.SIGTERM)
+        self._send(signal.SIGCONT)  # someone else may have suspended it
         try:
             await asyncio.wait_for(process.wait(), grace_s)
         except TimeoutError:

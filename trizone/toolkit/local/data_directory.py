@@ -169,6 +169,15 @@ class DataDirectory:
         finally:
             os.close(descriptor)
 
+    def is_lost(self) -> bool:
+        """Return whether the locked folder was deleted, emptied, moved or replaced. False if that cannot be told."""
+        try:
+            if (lock := _status(self.path / "lock")) is None:
+                return _status(self._cluster_file) is None
+            return not os.path.samestat(lock, os.fstat(self.lock_descriptor))
+        except OSError:
+            return False
+
     def cluster(self) -> ClusterFile | None:
         """Read cluster.json; None before the first start. Raises CommandError if it is invalid."""
         content = self._read(self._cluster_file, dict[str, Any])
@@ -262,6 +271,14 @@ def _converted(content: Any, kind: type[T], path: Path) -> T:
         return msgspec.convert(content, kind)
     except msgspec.ValidationError:
         raise CommandError(f"{path} does not hold what Trizone writes there.") from None
+
+
+def _status(path: Path) -> os.stat_result | None:
+    """Return a file's status, or None if there is no such file. Raises OSError for every other error."""
+    try:
+        return path.stat()
+    except (FileNotFoundError, NotADirectoryError):
+        return None
 
 
 def _try_lock(descriptor: int, kind: int = fcntl.LOCK_EX) -> bool:

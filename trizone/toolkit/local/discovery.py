@@ -3,7 +3,8 @@
 The launcher listens on a Unix socket named after that address. Like the port, the name is released when the process
 dies, so it is never stale. Both ends talk only to their own user.
 
-To be listed, the launcher also holds a *claim*: a folder that stays locked while its owner lives.
+To be listed, the launcher also holds a *claim*: a folder that stays locked while its owner lives. The claim names
+the launcher's process, so `trizone stop` needs neither the data directory nor an answer.
 """
 
 from __future__ import annotations
@@ -13,17 +14,21 @@ import contextlib
 import ipaddress
 import os
 import socket
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Iterator
 from pathlib import Path
 from typing import NamedTuple
 
-from trizone.cluster.system import claims
-from trizone.cluster.system.sockets import address_of, is_own_user, listening
+from trizone.cluster.system import claims, processes
+from trizone.cluster.system.sockets import address_of, is_own_user, listening, peer_process
 from trizone.toolkit.local.ports import ALL_ADDRESSES
 
 TIMEOUT_S = 5.0
 _LINK = "cluster"
 """A symbolic link in the claim's folder. Its target is no path, but the text "PORT HOST DATA"."""
+_LAUNCHER_LINK = "launcher"
+"""Another such link, with the text "PID PORT HOST FOLDER", which has the real path of DATA."""
+_REGIONS_LINK = "regions"
+"""The same for the folder that holds all regions, if DATA is a region's."""
 
 
 class RunningCluster(NamedTuple):
@@ -34,13 +39,25 @@ class RunningCluster(NamedTuple):
     data: str
 
 
+class _Launcher(NamedTuple):
+    """A launcher's process, one of its endpoints, and a folder by which --data names it."""
+
+    pid: int
+    port: int
+    host: str
+    folder: str
+
+
 def _name(host: str, port: int) -> str:
     return f"trizone-up/{host}:{port}"
 
 
 @contextlib.asynccontextmanager
-async def announced(host: str, port: int, data: Path) -> AsyncIterator[None]:
-    """Let `find_directory` and `running_clusters` find `data` while the block runs."""
+async def announced(host: str, port: int, data: Path, *, is_region: bool = False) -> AsyncIterator[None]:
+    """Let this module's functions find `data` and this process while the block runs.
+
+    With `is_region`, `data` is one region's subfolder of the data directory.
+    """
 
     def answer(_: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         if is_own_user(writer.get_extra_info("socket")):
@@ -54,7 +71,15 @@ async def announced(host: str, port: int, data: Path) -> AsyncIterator[None]:
             stack.callback(server.close)
             folder = stack.enter_context(claims.claimed(f"{_name(host, port)}/{data}"))
             (folder / _LINK).symlink_to(f"{port} {host} {data}")
+            processes.declare_open(folder)
+            (folder / _LAUNCHER_LINK).symlink_to(_launcher_text(host, port, data))
+            if is_region:
+                (folder / _REGIONS_LINK).symlink_to(_launcher_text(host, port, data.parent))
         yield
+
+
+def _launcher_text(host: str, port: int, folder: Path) -> str:
+    return f"{os.getpid()} {port} {host} {os.path.realpath(folder)}"
 
 
 def running_clusters() -> list[RunningCluster]:
@@ -65,17 +90,54 @@ def running_clusters() -> list[RunningCluster]:
 
 def find_directory(host: str, port: int) -> Path | None:
     """Return the data directory of this user's launcher that serves the address, if there is one."""
-    try:
-        address = socket.gethostbyname(host)
-    except (OSError, UnicodeError):
-        return None
-    candidates = [address]
-    if ipaddress.ip_address(address).is_loopback:
-        candidates.append(ALL_ADDRESSES)
-    for served in candidates:
-        with contextlib.suppress(OSError), socket.socket(socket.AF_UNIX) as connection:
-            connection.settimeout(TIMEOUT_S)
-            connection.connect(address_of(_name(served, port)))
+    for served in _addresses_serving(host):
+        with contextlib.suppress(OSError), _connected(served, port) as connection:
             if is_own_user(connection) and (answer := connection.recv(8192)):
                 return Path(os.fsdecode(answer))
     return None
+
+
+def launchers_at(host: str, port: int) -> set[int]:
+    """Return the process id of this user's launcher that serves the address, even if it is suspended."""
+    for served in _addresses_serving(host):
+        # The kernel completes the connection by itself. Another network namespace may have the same address.
+        with contextlib.suppress(OSError), _connected(served, port) as connection:
+            peer = peer_process(connection)
+            pids = {each.pid for each in _launchers(_LAUNCHER_LINK) if (each.host, each.port) == (served, port)}
+            return pids if peer is None else pids & {peer}
+    return set()
+
+
+def launchers_started_in(data: Path) -> set[int]:
+    """Return the process ids of this user's launchers that were started with this folder, even if it is gone."""
+    folder = os.path.realpath(data)
+    return {each.pid for link in (_LAUNCHER_LINK, _REGIONS_LINK) for each in _launchers(link) if each.folder == folder}
+
+
+def _launchers(link: str) -> Iterator[_Launcher]:
+    """Yield the launchers that have a link of this name.
+
+    A process id counts only if that process holds the claim: a container that shares /tmp numbers its processes anew.
+    """
+    for claim, text in claims.links_by_folder(link).items():
+        pid, port, host, folder = text.split(" ", 3)
+        if processes.has_open(int(pid), claim):
+            yield _Launcher(int(pid), int(port), host, folder)
+
+
+def _addresses_serving(host: str) -> list[str]:
+    """Return the addresses at which a server that is reached as `host` may listen."""
+    try:
+        address = socket.gethostbyname(host)
+    except (OSError, UnicodeError):
+        return []
+    return [address, ALL_ADDRESSES] if ipaddress.ip_address(address).is_loopback else [address]
+
+
+@contextlib.contextmanager
+def _connected(host: str, port: int) -> Iterator[socket.socket]:
+    """Connect to the Unix socket of the launcher that listens at this address. Raises OSError."""
+    with socket.socket(socket.AF_UNIX) as connection:
+        connection.settimeout(TIMEOUT_S)
+        connection.connect(address_of(_name(host, port)))
+        yield connection
