@@ -108,12 +108,12 @@ class Case:
         endings = self.endings()
         if not endings or not endings[0].has_raised or endings[1].has_raised:
             return False
-        return self.run.outcome == "crash" or "ParamValidationError" in self.run.failure
+        return self.run.outcome == "crash" or self.run.cause == "invalid-request"
 
     @property
     def may_lack_a_stub(self) -> bool:
         """Whether the failure looks like that of a mock that is used up, or of a stand-in for a Lambda's context."""
-        return any(sign in self.run.failure for sign in ("StopIteration", "'get_remaining_time_in_millis'"))
+        return self.run.cause == "missing-stub"
 
     @cached_property
     def has_other_result(self) -> bool:

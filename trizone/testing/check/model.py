@@ -19,6 +19,12 @@ REMAINDERS: Final = ("UnprocessedItems", "UnprocessedKeys", "LastEvaluatedKey", 
 """The members by which a reply says that work remains."""
 PAGE_REPEATS_MAX: Final = 100
 """How often the same first page is cut. A loop that asks for it so often would never end."""
+FailureCause: TypeAlias = Literal["", "invalid-request", "missing-stub"]
+"""The SDK has refused a request's parameters, or a mock is used up or lacks a member."""
+RaceSymptom: TypeAlias = Literal[
+    "", "lost-update", "passed-limit", "duplicate", "created-twice", "other-value", "other-answer"
+]
+"""How two overlapping calls differ from two calls in turn."""
 Values: TypeAlias = dict[str, str]
 """A nested value as short texts by path, such as {"address.city": "Oslo"}."""
 PATHS_MAX: Final = 200
@@ -211,6 +217,8 @@ class RecordedRun:
     """By request: the application's functions that it came from, outermost first. Only pytest records these."""
     second_call: Literal["", "ended", "blocked"] = ""
     """Whether a second call has ended while the first was paused, or has had to wait for it, as for a lock."""
+    cause: FailureCause = ""
+    """What the type of the test's exception tells. Only pytest records it."""
 
 
 @dataclass(frozen=True)
@@ -276,7 +284,7 @@ class Trial:
 
 
 class SiteVerdict(NamedTuple):
-    """What a trial has shown, in sentences for the report."""
+    """What a trial has shown. The sentences are only for the report, and no rule reads them."""
 
     is_confirmed: bool
     title: str
@@ -292,6 +300,9 @@ class SiteVerdict(NamedTuple):
     """The key in `advice.ADVICE`, if that is not the trial's kind."""
     steps: tuple[str, ...] = ()
     """For a race, the requests of both calls in their order."""
+    may_be_passed_on: bool = False
+    """Whether the rest of a page or batch may have reached the caller in a way that the check cannot see."""
+    symptom: RaceSymptom = ""
 
 
 class SiteFinding(NamedTuple):

@@ -40,9 +40,9 @@ from trizone.testing.check.model import (
 
 RETRY_WITHIN: Final = 3
 """Where calls are unknown: how many requests after a conflict may be its retry, which may first read again."""
-_MAY_BE_PASSED_ON: Final = " It may have passed the rest to its caller."
 _REVISION: Final = re.compile(r"(?:^|_)(?:rev|revision|version)(?:_?(?:number|no))?$", re.IGNORECASE)
-_CONFLICT_ERROR: Final = re.compile("TransactionCancel|TransactionConflict|Transaction cancelled")
+_CONFLICT_CODES: Final = ("TransactionCanceled", "TransactionConflict")
+"""The API's codes for the error and for its reason. Every SDK names its exception after the first."""
 
 
 def judge(case: Case) -> SiteVerdict | None:
@@ -130,7 +130,7 @@ def _only_item(case: Case) -> SiteVerdict | None:
     verdict = _dropped(case, hit, "later pages are never read", dynamodb, "never used that key.")
     if verdict is None:
         return None
-    is_clear = not verdict.code.endswith(_MAY_BE_PASSED_ON)
+    is_clear = not verdict.may_be_passed_on
     effect = "has only one item here. With a copy of it on the page, "
     if _items_after(case.run, hit) > max(_items_after(*twin) for twin in case.twins):
         return verdict._replace(is_confirmed=is_clear, effect=effect + "the code went on to handle both.")
@@ -207,8 +207,8 @@ def _dropped(case: Case, last: Exchange, title: str, dynamodb: str, code: str) -
     if is_unclear and not case.has_changed:
         return None
     if is_unclear:
-        code += _MAY_BE_PASSED_ON
-    return case.verdict(title, dynamodb, code, may_confirm=not is_unclear)
+        code += " It may have passed the rest to its caller."
+    return case.verdict(title, dynamodb, code, may_confirm=not is_unclear)._replace(may_be_passed_on=is_unclear)
 
 
 def _has_noticed(case: Case, write: Exchange) -> bool:
@@ -313,7 +313,8 @@ def _conflict(case: Case) -> SiteVerdict | None:
     if case.has_raised or _has_noticed(case, hit) or any(each.has_raised for each in case.endings()):
         return None
     # Without the result of the call, a failure that names the error may be that error itself.
-    may_be_passed_on = not case.endings() and case.has_failed and bool(_CONFLICT_ERROR.search(case.run.output))
+    names_the_error = any(each in case.run.output for each in _CONFLICT_CODES)
+    may_be_passed_on = not case.endings() and case.has_failed and names_the_error
     dynamodb = f"cancelled {_request(hit)}, because another request was writing one of its items."
     code = "neither tried again nor told its caller."
     return case.verdict("a cancelled transaction is ignored", dynamodb, code, may_confirm=not may_be_passed_on)

@@ -31,10 +31,9 @@ from trizone.testing.check.model import REMAINDERS, Ending, Exchange, RecordedRu
 from trizone.testing.check.recording.monitor import Monitor
 from trizone.testing.check.search import Plan, Runner
 from trizone.testing.check.session import CheckSession
-from trizone.testing.redirect.summary import refusal_lines
 from trizone.testing.server.front import Front
 from trizone.testing.server.options import ServerOptions
-from trizone.testing.server.program import report_end
+from trizone.testing.server.program import invalid_lines, report_end
 from trizone.testing.server.server import running_server
 from trizone.testing.server.user_command import start_program
 from trizone.toolkit.local.aws_environment import dummy_environment
@@ -103,7 +102,7 @@ async def check_program(
                     if code:
                         say(FAILS)
                     return report_end(front, code, needs_requests=needs_requests)
-                refused = refusal_lines(front.refused.lines if code else [])  # before the faults cause others
+                refused = invalid_lines(front, has_failed=bool(code))  # before the faults cause others
                 for test, run in runs.items():
                     session.search.learn(test, run, is_comparable=True)
                 await asyncio.to_thread(session.run, Runner(rerun, len(runs), TRIALS, REPEATS), _print_progress)

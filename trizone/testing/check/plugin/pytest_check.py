@@ -24,6 +24,7 @@ from _pytest.runner import runtestprotocol
 from trizone.testing.check.model import RecordedRun, Trial, exchange_from
 from trizone.testing.check.plugin.call_sites import CallSites
 from trizone.testing.check.plugin.origins import Origins
+from trizone.testing.check.plugin.results import failure_cause
 from trizone.testing.check.plugin.watchdog import Watchdog, interrupting_on_termination
 from trizone.testing.check.report import selector
 from trizone.testing.check.search import Plan, Runner
@@ -251,6 +252,7 @@ class CheckPlugin:
                 run.outcome = "assertion"
             else:
                 run.outcome = "crash" if type(error) in SLIPS else "error"
+            run.cause = failure_cause(error)
             message = getattr(getattr(failed.longrepr, "reprcrash", None), "message", "") or failed.longreprtext
             run.failure = message.strip().partition("\n")[0][:200]
             run.output = failed.longreprtext[-OUTPUT_MAX:]

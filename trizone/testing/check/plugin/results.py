@@ -21,7 +21,7 @@ from types import FrameType, FunctionType, ModuleType
 from typing import Any, Final
 
 from trizone.testing.check.case import ARGUMENTS, BARE_BOOLEAN
-from trizone.testing.check.model import REMAINDERS, Ending, Values
+from trizone.testing.check.model import REMAINDERS, Ending, FailureCause, Values
 
 DEPTH_MAX: Final = 6
 LEAVES_MAX: Final = 2_000
@@ -130,6 +130,16 @@ def _last_instruction(frame: FrameType) -> str:
     opcodes = frame.f_code.co_code[frame.f_lasti : frame.f_lasti + 4 : 2]  # this one and the next, two bytes apart
     last, *following = (dis.opname[opcode] for opcode in opcodes)
     return "YIELD_VALUE" if following == ["YIELD_FROM"] else last  # at an await, Python 3.10 steps back to repeat that
+
+
+def failure_cause(error: BaseException | None) -> FailureCause:
+    """Return what the type of a test's exception says about its cause."""
+    if any(each.__name__ == "ParamValidationError" for each in type(error).__mro__):  # botocore may be vendored
+        return "invalid-request"
+    # A mock that is used up raises StopIteration, which a generator or a coroutine turns into a RuntimeError.
+    inner = error.__cause__ if type(error) is RuntimeError else error
+    lacks_lambda_context = isinstance(error, AttributeError) and error.name == "get_remaining_time_in_millis"
+    return "missing-stub" if isinstance(inner, StopIteration) or lacks_lambda_context else ""
 
 
 def result_values(result: object) -> Values:

@@ -108,7 +108,7 @@ class RaceExperiments:
         # Only values differ. A clock or chance may have changed them, but would not do so twice in the same way.
         again = TwoCalls.of(self._rerun(in_turn))
         repeated = judge_second_call(window, overlapping, again) if again else None
-        return verdict if repeated and repeated.title == verdict.title else None
+        return verdict if repeated and repeated.symptom == verdict.symptom else None
 
 
 def _reads_before_the_guard(guarded: TwoCalls, window: RaceWindow) -> list[Exchange]:

@@ -11,7 +11,7 @@ item that both calls believe to have created, a lost change to the item that was
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from typing import Final, NamedTuple
 
 from trizone.testing.check.case import ARGUMENTS
@@ -19,6 +19,7 @@ from trizone.testing.check.model import (
     Ending,
     Exchange,
     ItemEffect,
+    RaceSymptom,
     RecordedRun,
     RivalWrite,
     SiteVerdict,
@@ -31,6 +32,14 @@ from trizone.testing.check.races.windows import RaceWindow, items_read, windows_
 
 STEPS_MAX: Final = 12
 LOST_UPDATE: Final = "an update is lost"
+_TITLES: Final[Mapping[RaceSymptom, str]] = {
+    "lost-update": LOST_UPDATE,
+    "passed-limit": "two calls pass a check that admits one",
+    "duplicate": "overlapping calls store a duplicate",
+    "created-twice": "two calls create the same item",
+    "other-value": "overlapping calls store another value",
+    "other-answer": "two calls pass the same check",
+}
 _BOOKKEEPING: Final = re.compile(r"history|audit|version|revision|^prev|^old|etag", re.IGNORECASE)
 _OUTCOME: Final = re.compile(r"status|error|outcome", re.IGNORECASE)
 _ADDED_CALL: Final = "makes call A, and the check has added B with the same arguments."
@@ -127,9 +136,10 @@ class _Difference(NamedTuple):
 def judge_second_call(window: RaceWindow, overlapping: TwoCalls, serial: TwoCalls) -> SiteVerdict | None:
     """Return what the overlap of two equal calls has caused, or None if it has made no difference."""
 
-    def verdict(title: str, code: str, *, is_confirmed: bool, advice: str = "") -> SiteVerdict:
+    def verdict(symptom: RaceSymptom, code: str, *, is_confirmed: bool, advice: str = "") -> SiteVerdict:
         dynamodb = "served a second call between this call's read and its write."
-        return SiteVerdict(is_confirmed, title, dynamodb, code, _ADDED_CALL, advice=advice, steps=_steps(overlapping))
+        found = SiteVerdict(is_confirmed, _TITLES[symptom], dynamodb, code, _ADDED_CALL)
+        return found._replace(advice=advice, steps=_steps(overlapping), symptom=symptom)
 
     if serial.run.second_call != "ended" or not _writes_from(serial.second, window.write.stack):
         return None
@@ -139,16 +149,16 @@ def judge_second_call(window: RaceWindow, overlapping: TwoCalls, serial: TwoCall
         effect = overlapping.effect_of_second(each.key)
         if effect and each.key in were_read and not _is_bookkeeping(each.path, effect):
             if each.is_lost:
-                return verdict(LOST_UPDATE, str(each), is_confirmed=True)
+                return verdict("lost-update", str(each), is_confirmed=True)
             if _is_number(each.in_turn) and not _writes_from(serial.first, window.write.stack):
-                return verdict("two calls pass a check that admits one", str(each), is_confirmed=True)
+                return verdict("passed-limit", str(each), is_confirmed=True)
     if not window.is_first or all(each.stack != window.read.stack for each in serial.first):
         return None
 
     surplus = overlapping.added_items - serial.added_items
     if surplus > 0 and _has_created_more(overlapping, serial):
         code = f"stored {surplus} more {'item' if surplus == 1 else 'items'} than two calls in turn do."
-        return verdict("overlapping calls store a duplicate", code, is_confirmed=True, advice="check-then-write")
+        return verdict("duplicate", code, is_confirmed=True, advice="check-then-write")
     effect = overlapping.effect_of_second(window.key)
     is_created_twice = effect is not None and not effect.before and bool(effect.after)
     writes_in_turn = bool(_writes_from(serial.first, window.write.stack))
@@ -157,12 +167,12 @@ def judge_second_call(window: RaceWindow, overlapping: TwoCalls, serial: TwoCall
     if is_created_twice and (has_other_answer or has_other_key):
         in_turn = "creates another item" if writes_in_turn else "answers differently"
         code = f"created the item in both calls, so that one replaced the other. In turn, the later call {in_turn}."
-        return verdict("two calls create the same item", code, is_confirmed=True, advice="check-then-write")
+        return verdict("created-twice", code, is_confirmed=True, advice="check-then-write")
     if elsewhere := [each for each in differences if each.key not in were_read or each.key in window.write.keys]:
-        return verdict("overlapping calls store another value", str(elsewhere[0]), is_confirmed=False)
+        return verdict("other-value", str(elsewhere[0]), is_confirmed=False)
     if has_other_answer:
         code = "stored the same as two calls in turn, but gave the later one another answer."
-        return verdict("two calls pass the same check", code, is_confirmed=False)
+        return verdict("other-answer", code, is_confirmed=False)
     return None
 
 

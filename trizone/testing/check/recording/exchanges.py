@@ -32,7 +32,8 @@ _USES_OLD_VALUE: Final = re.compile(r"\bADD\b|[-+\[]|=\s*[^:\s]", re.IGNORECASE)
 """Matches an update expression whose result may depend on the stored item."""
 _REMOVES: Final = re.compile(r"\b(?:REMOVE|DELETE)\b", re.IGNORECASE)
 _THROTTLING_CODES: Final = ("ThrottlingError", "ProvisionedThroughputExceeded", "RequestLimitExceeded")
-_CONDITION_ERROR: Final = re.compile(rb"ConditionalCheckFailed|DuplicateItem")
+_CONDITION_CODES: Final = frozenset(("ConditionalCheckFailed", "DuplicateItem"))
+"""The codes of a failed condition. As the type of a whole request's error, they end with "Exception"."""
 
 KeyNames: TypeAlias = Mapping[str, Sequence[str]]
 """By table, the names of its key attributes. Each global index has an empty entry under "table/index"."""
@@ -122,7 +123,9 @@ def note_reply(exchange: Exchange, status: int, content: bytes, names: KeyNames)
     reply = orjson.loads(content) if content else {}
     if status != 200:
         exchange.error = reply.get("__type", "").rpartition("#")[2]
-        exchange.is_condition_failed = bool(_CONDITION_ERROR.search(content))
+        reasons = [each.get("Code") for each in reply.get("CancellationReasons", ())]
+        codes = [exchange.error.removesuffix("Exception"), *reasons]
+        exchange.is_condition_failed = not _CONDITION_CODES.isdisjoint(codes)
         return
     exchange.rows = reply.get("ScannedCount", len(reply.get("Items", ())))
     items = reply.get("Items", [])[:FOUND_MAX]
@@ -135,7 +138,7 @@ def note_reply(exchange: Exchange, status: int, content: bytes, names: KeyNames)
     if exchange.operation == "BatchExecuteStatement":
         codes = [each.get("Error", {}).get("Code") for each in reply["Responses"]]
         exchange.left = [key for key, code in zip(exchange.keys, codes, strict=True) if code in _THROTTLING_CODES]
-        exchange.is_condition_failed = not {"ConditionalCheckFailed", "DuplicateItem"}.isdisjoint(codes)
+        exchange.is_condition_failed = not _CONDITION_CODES.isdisjoint(codes)
 
 
 def items_in_request(exchange: Exchange, members: list[RequestMember]) -> dict[str, Values]:
