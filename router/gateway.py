@@ -23,7 +23,15 @@ import msgspec
 from msgspec.structs import replace
 
 from trizone.api.arns import Arns
-from trizone.api.http.messages import HttpRequest, HttpResponse, Respond, may_be_retry, plain_response, with_reason
+from trizone.api.http.messages import (
+    IGNORE_INDEX_BUILDS_HEADER,
+    HttpRequest,
+    HttpResponse,
+    Respond,
+    may_be_retry,
+    plain_response,
+    with_reason,
+)
 from trizone.cluster.features import Feature
 from trizone.cluster.monitoring import request_feed, usage_feed
 from trizone.cluster.monitoring.audit import UNKNOWN
@@ -74,6 +82,9 @@ class FaultInjector(Protocol):
     def wrap_internal(self, operation: Operation) -> Planner:
         """Return the planner for a request of `Gateway.invoke`."""
         ...
+
+
+_IGNORE_INDEX_BUILDS = IGNORE_INDEX_BUILDS_HEADER.encode()
 
 
 class Gateway:
@@ -412,6 +423,8 @@ class Gateway:
             host=headers.get(b"host", b"").decode("latin-1"),
             caller=caller,
         )
+        if _IGNORE_INDEX_BUILDS in headers:
+            context.ignores_index_builds = True
         # Partitions deduplicate writes by invocation id and body, which separate calls can share. So a first attempt
         # gets a unique tag, by which it is never taken for a retry.
         if operation.may_write and invocation_id and b"amz-sdk-request" in headers:

@@ -74,6 +74,8 @@ class RequestContext(msgspec.Struct, kw_only=True):
     background: Tasks
     """The owner of work that outlasts a request."""
     steps: StepRunner
+    ignores_index_builds: bool = False
+    """Whether the request has the header that lifts the strict rule on deleting a table with a new index."""
     is_large: bool = False
     """Whether the body is so large that other requests are served between the steps of its planning."""
     # Empty for a client's own request. A CloudFormation stack sets it, so that it touches only its own resources.

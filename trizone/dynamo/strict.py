@@ -47,6 +47,12 @@ class StrictRule(Enum):
         _REFUSED,
         "adds it",
     )
+    DELETION_DURING_INDEX_BUILD = (
+        "0.6.0",
+        "a `DeleteTable` while a global index is being added, except from a stack or `trizone table delete`",
+        "`ResourceInUseException`; here for at least a second, which `DescribeTable` waits out if the index is done",
+        "deletes the table",
+    )
     POLICY_LOCKOUT = (
         "0.5.0",
         "a resource policy that denies everybody `PutResourcePolicy`, without `ConfirmRemoveSelfResourceAccess`",

@@ -4,11 +4,12 @@ from __future__ import annotations
 
 from typing import Any
 
-from trizone.api.tables.index_updates import check_table_deletable
+from trizone.api.tables.index_updates import check_global_indexes_built, check_table_deletable
 from trizone.api.tables.replicas import leaving, other_replicas_of
 from trizone.api.tables.table_description import describe_deleted
 from trizone.cluster.catalog.conflict import Conflict
 from trizone.dynamo.errors import resource_in_use, table_not_found, validation
+from trizone.dynamo.strict import StrictRule
 from trizone.dynamo.table import Table
 from trizone.router.access.table_permissions import on_table_deletion
 from trizone.router.apis.dynamodb.describe_table import counts
@@ -28,9 +29,12 @@ async def handle(body: dict[str, Any], context: RequestContext) -> dict[str, Any
         raise StalePlanError  # this router was behind, so the caller was authorized for an earlier table
     if table.loading != "import":  # deleting the table cancels an import
         check_idle(table, "UPDATING")
-    # A vector index that is being built prevents the deletion, unless the table's encryption key is unusable.
+    # An index that is being built prevents the deletion, unless the table's encryption key is unusable.
     if not context.catalog.key_refusal(table):
         check_table_deletable(table, context.catalog.topology, context.clock.wall())
+        is_own_request = context.fixed_id or context.ignores_index_builds
+        if StrictRule.DELETION_DURING_INDEX_BUILD in context.strict_rules and not is_own_request:
+            check_global_indexes_built(table, context.catalog.topology, context.clock.wall())
     check_deletable(table)
     if table.deletion_protection:
         raise validation(

@@ -8,6 +8,7 @@ from collections.abc import Sequence
 from typing import Any
 
 from trizone.api.tables.index_description import Counts
+from trizone.api.tables.index_updates import build_left_s
 from trizone.api.tables.table_description import describe
 from trizone.api.tables.warm_throughput import show_warming
 from trizone.cluster.catalog.topology import Partition
@@ -15,6 +16,7 @@ from trizone.cluster.requests.call import PartitionSplitError
 from trizone.cluster.requests.fan_out import fan_out
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import ApiError
+from trizone.dynamo.strict import StrictRule
 from trizone.dynamo.table import Table
 from trizone.router.backups.lookup import restore_summary
 from trizone.router.core.context import RequestContext
@@ -24,13 +26,15 @@ from trizone.router.tables.table_lookup import find_table, show_key_state
 
 STATISTICS_SECONDS = 1.0
 """The timeout for a partition's leader, and then for any replica. Stale counts are better than a hanging request."""
+CLOCK_MARGIN_S = 0.1
+"""Covers a timer that fires early, and the difference between two routers' clocks."""
 
 _log = logging.getLogger(__name__)
 
 
 async def handle(body: dict[str, Any], context: RequestContext) -> dict[str, Any]:
     """The catalog's description, with the counts of all partitions."""
-    table = await find_table(body["TableName"], context, restoring=True)
+    table = await _settled_table(body["TableName"], context)
     # In a single-process cluster a partition may be lazy: it has one replica, which opens only at its first request.
     if any(map(Partition.is_lazy, context.catalog.topology.partitions_of(table.id))):
         (items, size, local), derived = await counts(table, context), {}
@@ -51,6 +55,17 @@ async def handle(body: dict[str, Any], context: RequestContext) -> dict[str, Any
     show_warming(description, table, context.catalog.topology)
     show_key_state(description, table, context)
     return {"Table": description | restore_summary(table, context)}
+
+
+async def _settled_table(name: str, context: RequestContext) -> Table:
+    """Find the table. A strict cluster shows a new index as ACTIVE only once that no longer prevents a DeleteTable."""
+    table = await find_table(name, context, restoring=True)
+    if StrictRule.DELETION_DURING_INDEX_BUILD not in context.strict_rules or context.fixed_id:
+        return table
+    if left_s := build_left_s(table, context.catalog.topology, context.clock.wall()):
+        await asyncio.sleep(left_s + CLOCK_MARGIN_S)
+        return await find_table(name, context, restoring=True)
+    return table
 
 
 async def counts(table: Table, context: RequestContext) -> tuple[int, int, dict[str, Counts]]:

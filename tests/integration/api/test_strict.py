@@ -7,7 +7,9 @@ import pytest
 
 from tests.integration.api.streams import all_records, arn_of, create, key
 from tests.support.endpoint import VALIDATION, Http, new_table, random_name, refused
+from tests.support.launching import called
 from tests.support.strict import both_positions
+from tests.support.waiting import eventually
 from trizone import Cluster
 from trizone.dynamo.strict import StrictRule
 from trizone.toolkit.client.router_client import RouterClient, strict_rules_of
@@ -112,6 +114,48 @@ def test_new_replicas(strict):
                 scale(scaling, resource)
             with refused_if(strict and owner, f"{owner} write capacity should either be Pay-Per-Request or AutoScaled"):
                 client.update_table(TableName=resources[0].removeprefix("table/"), ReplicaUpdates=both[:1])
+
+
+def table_gaining_an_index(client):
+    client.create_table(**new_table(name := random_name(), "p:S"))
+    index = {
+        "IndexName": "by-g",
+        "KeySchema": [{"AttributeName": "g", "KeyType": "HASH"}],
+        "Projection": {"ProjectionType": "ALL"},
+    }
+    client.update_table(
+        TableName=name,
+        AttributeDefinitions=[{"AttributeName": "g", "AttributeType": "S"}],
+        GlobalSecondaryIndexUpdates=[{"Create": index}],
+    )
+    return name
+
+
+@both_positions(StrictRule.DELETION_DURING_INDEX_BUILD)
+def test_a_teardown_must_wait_for_a_new_index(cluster, strict):
+    client = cluster.client()
+    name = table_gaining_an_index(client)
+    with refused_if(strict, "Cannot delete table while indexes are being created", "ResourceInUseException"):
+        client.delete_table(TableName=name)
+    name = table_gaining_an_index(client)
+    eventually(
+        lambda: client.describe_table(TableName=name)["Table"]["GlobalSecondaryIndexes"][0]["IndexStatus"] == "ACTIVE"
+    )
+    client.delete_table(TableName=name)
+
+
+@pytest.mark.extended
+def test_the_command_and_a_reset_delete_a_table_whose_index_takes_long(monkeypatch):
+    monkeypatch.setattr("trizone.autoadmin.index_delay.IndexDelay._delay_of", lambda *_: 600.0)
+    with Cluster(strict=True) as cluster:
+        client = cluster.client()
+        kept, name = table_gaining_an_index(client), table_gaining_an_index(client)
+        with refused("ResourceInUseException", "Cannot delete table"):
+            client.delete_table(TableName=name)
+        assert called("table", "delete", name, "--endpoint", cluster.endpoint).returncode == 0
+        eventually(lambda: client.list_tables()["TableNames"] == [kept])
+        cluster.reset()
+        assert client.list_tables()["TableNames"] == []
 
 
 @both_positions(StrictRule.FUTURE_ITERATOR)

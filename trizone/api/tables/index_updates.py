@@ -33,6 +33,8 @@ from trizone.dynamo.reasons import Reason
 from trizone.dynamo.table import Index, KeySchema, ScalarType, Table, Throughput, VectorSpace
 from trizone.dynamo.throughput_changes import changed_throughput
 
+BUILD_S_MIN = 1.0
+"""For how long a strict cluster takes a new global index to be under way, although a small one is finished at once."""
 ALLOCATION_S_MAX = 60.0
 """A new vector index whose backfill has not begun after this many seconds counts as stuck."""
 _IN_USE = "Attempt to change a resource which is still in use: "
@@ -260,7 +262,28 @@ def check_table_deletable(table: Table, topology: Topology, now: float) -> None:
         job = JOBS.get(topology.records, index_job_id(index.table))  # the background job that builds the index
         is_stuck = not index.backfilling and job is not None and abs(now - job.started) > ALLOCATION_S_MAX
         if index.status == "CREATING" and not is_stuck:
-            raise resource_in_use(f"{_IN_USE}Cannot delete table while indexes are being created, updated, or deleted.")
+            raise _indexes_in_use()
+
+
+def check_global_indexes_built(table: Table, topology: Topology, now: float) -> None:
+    """Refuse to delete a table while a global index is being added to it, or within `BUILD_S_MIN` of the start."""
+    if table.status == "CREATING":
+        return
+    if any(index.status == "CREATING" for index in table.global_indexes) or build_left_s(table, topology, now):
+        raise _indexes_in_use()
+
+
+def build_left_s(table: Table, topology: Topology, now: float) -> float:
+    """Return how much longer the table's finished global indexes count as under way, or 0."""
+    finished = (index for index in table.global_indexes if index.status != "CREATING")
+    jobs = (JOBS.get(topology.records, index_job_id(index.table)) for index in finished)
+    # Auto-admin's clock has dated the job. One that lies far in the future must not keep the table.
+    ages_s = [now - job.started for job in jobs if job is not None]
+    return max((BUILD_S_MIN - age_s for age_s in ages_s if abs(age_s) < BUILD_S_MIN), default=0.0)
+
+
+def _indexes_in_use() -> ApiError:
+    return resource_in_use(f"{_IN_USE}Cannot delete table while indexes are being created, updated, or deleted.")
 
 
 def _with_indexes(table: Table, indexes: tuple[Index, ...], types: Mapping[str, ScalarType]) -> Table:

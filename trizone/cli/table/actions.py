@@ -8,6 +8,7 @@ from contextlib import suppress
 from datetime import UTC, datetime
 from typing import Any, NoReturn
 
+from trizone.api.http.messages import IGNORE_INDEX_BUILDS_HEADER
 from trizone.cli.report import print_json
 from trizone.cli.stacks.first_region import client_of_first_region
 from trizone.cluster.runtime.text_files import closest, suggestion
@@ -19,13 +20,13 @@ from trizone.toolkit.client.destination import server_kind
 from trizone.toolkit.client.router_client import RouterClient
 from trizone.toolkit.terminal.text import confirm_loss, print_table, printable
 
-_INDEX_KINDS = {"GlobalSecondaryIndexes": "global", "LocalSecondaryIndexes": "local", "VectorIndexes": "vector"}
+INDEX_KINDS = {"GlobalSecondaryIndexes": "global", "LocalSecondaryIndexes": "local", "VectorIndexes": "vector"}
 
 
 def describe_table(arguments: argparse.Namespace) -> None:
     """Print a table's settings and indexes. The JSON merges DescribeTable, DescribeTimeToLive and the tags."""
     with client_of_first_region(arguments).api() as client:
-        table = _described(client, arguments.table)
+        table = described_table(client, arguments.table)
         described: dict[str, Any] = {"Table": table}
         with suppress(ApiError):  # each needs its own permission, and a table that is ready
             described |= client.call("DescribeTimeToLive", TableName=arguments.table)
@@ -51,14 +52,15 @@ def delete_table(arguments: argparse.Namespace) -> None:
     with cluster.api() as client:
         if server_kind(client.endpoint.host, cluster.router.headers) != "trizone":
             _refuse(f"The server at {client.endpoint} is not Trizone")
-        table = _described(client, name)
+        table = described_table(client, name)
         if table.get("DeletionProtectionEnabled"):
             _refuse(f"The table {name} has deletion protection", " Turn that off with UpdateTable first.")
         others = " Its replicas in other regions stay." if table.get("Replicas") else ""
         if not arguments.delete_items and _may_have_items(client, name):
             confirm_loss(printable(f"This deletes the table {name} at {cluster.endpoint()} with its items.{others}"))
-            if _described(client, name)["TableId"] != table["TableId"]:
+            if described_table(client, name)["TableId"] != table["TableId"]:
                 _refuse(f"The table {name} was created again meanwhile")
+        client.unsigned_headers = {**client.unsigned_headers, IGNORE_INDEX_BUILDS_HEADER: "1"}
         response = client.call("DeleteTable", TableName=name)
     if arguments.json:
         print_json(response)
@@ -70,7 +72,7 @@ def _refuse(reason: str, advice: str = "") -> NoReturn:
     raise CommandError(f"{reason}, so nothing was deleted.{advice}", code=1)
 
 
-def _described(client: RouterClient, name: str) -> dict[str, Any]:
+def described_table(client: RouterClient, name: str) -> dict[str, Any]:
     """Return the table's description. If there is no such table, raise CommandError with the closest name."""
     try:
         return dict(client.call("DescribeTable", TableName=name)["Table"])
@@ -103,8 +105,8 @@ def _settings(described: dict[str, Any], spec: TableSpec) -> Iterator[tuple[str,
     tags = described.get("Tags")
     units = f"{spec.throughput.read} read and {spec.throughput.write} write units"
     yield "status", table["TableStatus"]
-    yield "partition key", _typed(spec.key(role="HASH"))
-    yield "sort key", _typed(spec.key(role="RANGE"))
+    yield "partition key", typed_key(spec.key(role="HASH"))
+    yield "sort key", typed_key(spec.key(role="RANGE"))
     yield "items", table.get("ItemCount")
     yield "bytes", table.get("TableSizeBytes")
     yield "capacity", units if spec.billing == "PROVISIONED" else "on demand"
@@ -119,14 +121,15 @@ def _settings(described: dict[str, Any], spec: TableSpec) -> Iterator[tuple[str,
 
 
 def _indexes(table: dict[str, Any], spec: TableSpec) -> Iterator[tuple[object, ...]]:
-    for member, kind in _INDEX_KINDS.items():
+    for member, kind in INDEX_KINDS.items():
         for described in table.get(member, ()):
             index = spec.indexes[described["IndexName"]]
-            partition_key = _typed(spec.key(index.name, "HASH"))
-            sort_key = _typed(spec.key(index.name, "RANGE"))
+            partition_key = typed_key(spec.key(index.name, "HASH"))
+            sort_key = typed_key(spec.key(index.name, "RANGE"))
             projection = f"{index.projection} {', '.join(index.non_key_attributes)}"
             yield index.name, kind, described.get("IndexStatus"), partition_key, sort_key, projection
 
 
-def _typed(key: dict[str, Any]) -> str:
+def typed_key(key: dict[str, Any]) -> str:
+    """Return key attributes with their types, such as "PK (S), SK (N)"."""
     return ", ".join(f"{name} ({kind})" for name, kind in key.items())
