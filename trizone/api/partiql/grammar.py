@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from contextlib import suppress
 from functools import cache
+from itertools import islice
 from typing import cast
 
 from lark import Lark, Token, Tree
@@ -15,7 +16,7 @@ from lark.exceptions import UnexpectedCharacters, UnexpectedToken
 
 from trizone.api.partiql.faults import fault_at, malformed, unsupported_expression
 from trizone.api.partiql.words import FUNCTIONS, KEYWORDS, RESERVED, TOLERATED
-from trizone.dynamo.errors import ApiError
+from trizone.dynamo.errors import ApiError, validation
 
 NESTING_MAX = 100
 """The nesting limit for brackets of all kinds: three times that of a value."""
@@ -195,13 +196,21 @@ def read(text: str) -> tuple[Tree[Token], str]:
         return _parser().parse(text), ""
     except UnexpectedToken as found:
         kinds = _kinds(text)
-        error = _bare_expression(text, kinds) or fault_at(found, kinds)
+        error = _table_drop(text) or _bare_expression(text, kinds) or fault_at(found, kinds)
         if found.token.lower() in TOLERATED:
             with suppress(UnexpectedToken):
                 return _parser(TOLERATED).parse(text), error.message
         raise error from None
     except UnexpectedCharacters:
         raise malformed() from None
+
+
+def _table_drop(text: str) -> ApiError | None:
+    """Return the error for a DROP TABLE, which DynamoDB parses but does not run, or None for any other text."""
+    match [token.lower() for token in islice(_parser().lex(text), 5) if token.type != "_SEMICOLON"]:
+        case ["drop", "table", _]:
+            return validation("Unsupported operation: DropTable")
+    return None
 
 
 def _bare_expression(text: str, kinds: list[str]) -> ApiError | None:

@@ -146,10 +146,10 @@ def _projected(index: Index) -> int:
 
 def check_projected(indexes: Iterable[Index]) -> None:
     """Check the number of attributes that a table's indexes project by name."""
-    if sum(map(_projected, indexes)) > PROJECTED_ATTRIBUTES_MAX:
+    if (count := sum(map(_projected, indexes))) > PROJECTED_ATTRIBUTES_MAX:
         raise validation(
-            f"{INVALID}Number of NonKeyAttributes of all indexes exceeds the per-table limit of "
-            f"{PROJECTED_ATTRIBUTES_MAX}"
+            f"{INVALID}Number of projected attributes in all indexes exceeds limit of {PROJECTED_ATTRIBUTES_MAX}, "
+            f"number of projected attributes:{count}"
         )
 
 

@@ -49,6 +49,8 @@ ORDER = "Argument to ORDER BY must be of type VariableReference. Type: "
             "UPDATE orders SET price = -cost WHERE id = 1",
             "Incorrect number of operands for operator or function; operator or function: -, number of operands: 1",
         ),
+        ('DROP TABLE "orders"', "Unsupported operation: DropTable"),
+        ("drop /* it */ table orders;", "Unsupported operation: DropTable"),
         ("orders", "Unsupported operation: Id"),
         ("orders.byCity", "Unsupported operation: Path"),
         ("{'id': 1}", "Unsupported operation: Struct"),

@@ -24,7 +24,7 @@ ON_DEMAND_ONLY = f"{INVALID}Vector indexes are only supported for PAY_PER_REQUES
 ONLY_ONE = "LimitExceededException: Subscriber limit exceeded: Only 1 online index can be created or deleted"
 IN_USE = "ResourceInUseException: Attempt to change a resource which is still in use: "
 EXISTS = "ValidationException: Attempting to create an index which already exists"
-PROJECTED = "Number of NonKeyAttributes of all indexes exceeds the per-table limit of 100"
+PROJECTED = "Number of projected attributes in all indexes exceeds limit of 100, number of projected attributes:101"
 
 
 def defined(*names: str, **types: str) -> Json:
