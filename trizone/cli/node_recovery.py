@@ -23,6 +23,7 @@ from trizone.cluster.catalog.witnesses import witnessed_names
 from trizone.cluster.features import Feature
 from trizone.cluster.runtime.local_disk import LocalDisk
 from trizone.cluster.settings import StorageNodeSettings
+from trizone.dynamo.digits import saturated
 from trizone.errors import CommandError
 from trizone.storagenode.core.identity import IdentityError, accept_loss
 from trizone.storagenode.core.log_errors import LogError
@@ -146,9 +147,9 @@ def _warn_of_journals(topology: Topology) -> None:
 def _order(text: str) -> tuple[int, int]:
     """Parse a value of --partition into the ids of a partition and a replica."""
     partition, separator, replica = text.partition("=")
-    if not (separator and partition.isdigit() and replica.isdigit()):
+    if not (separator and partition.isdecimal() and replica.isdecimal()):
         raise CommandError(f"{text!r} does not name a partition and a replica, as in --partition 7=21.")
-    return int(partition), int(replica)
+    return saturated(partition), saturated(replica)
 
 
 def _line(survivor: Survivor, topology: Topology) -> str:

@@ -13,6 +13,7 @@ from typing import Any, Final
 from amazon.ion.core import IonType
 from amazon.ion.simple_types import IonPySymbol
 
+from trizone.dynamo.digits import saturated
 from trizone.formats.ion_binary import NO_TEXT, NO_VALUE, TABLE, AnnotatedList, SymbolTable
 from trizone.formats.rows import TOO_MANY_VALUES, FileError
 
@@ -96,5 +97,5 @@ class MarkedSymbols:
             return name
         token = name.removeprefix(MARK)
         if token[0] == "$" and token[1].isdigit():
-            return self._symbols.text(int(token[1:]))
+            return self._symbols.text(saturated(token[1:]))
         return token.removeprefix("_")

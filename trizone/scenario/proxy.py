@@ -15,6 +15,7 @@ from trizone.api.http.content_coding import decompress
 from trizone.api.http.server import BODY_MAX
 from trizone.cluster.catalog.mappings import API_PATH as MAPPINGS_PATH
 from trizone.cluster.catalog.mappings import HOST_PATH
+from trizone.dynamo.digits import saturated
 from trizone.scenario.history import SeenRequest, seen
 from trizone.toolkit.client.dynamo_client import client_tls_context
 from trizone.toolkit.client.target import parse_endpoint
@@ -86,11 +87,11 @@ class _Forwarder(BaseHTTPRequestHandler):
 
     def do_POST(self) -> None:
         length = self.headers.get("content-length", "")
-        if not length.isdecimal() or int(length) > BODY_MAX:
+        if not length.isdecimal() or (size := saturated(length)) > BODY_MAX:
             self.send_error(413 if length.isdecimal() else 411)
             return
-        body = sent = self.rfile.read(int(length))
-        if len(sent) < int(length):
+        body = sent = self.rfile.read(size)
+        if len(sent) < size:
             self.close_connection = True
             return
         # Requests that manage stream triggers (Lambda's event source mappings) are forwarded without being recorded.

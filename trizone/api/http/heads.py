@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from trizone.api.http.content_coding import FIRST_ACCEPT_ENCODING
+from trizone.dynamo.digits import DIGITS_MAX, saturated
 
 _SEPARATOR_BYTES = len(b": \r\n")
 
@@ -33,4 +34,6 @@ def size_of_head(target: bytes, headers: dict[bytes, bytes]) -> int:
 def content_length(headers: dict[bytes, bytes]) -> int:
     """Return the Content-Length, or 0 if it is missing or not a number."""
     length = headers.get(b"content-length", b"").strip()
-    return int(length) if length.isdigit() else 0
+    if not length.isdigit():
+        return 0
+    return int(length) if len(length) <= DIGITS_MAX else saturated(length.decode())

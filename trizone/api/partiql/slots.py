@@ -22,6 +22,7 @@ from trizone.api.partiql.terms import (
     Tuple,
 )
 from trizone.dynamo import number
+from trizone.dynamo.digits import saturated
 from trizone.dynamo.errors import ApiError, validation
 from trizone.dynamo.expressions import types
 from trizone.dynamo.expressions.tree import Value
@@ -30,7 +31,6 @@ from trizone.dynamo.values import AttributeValue
 
 _SCALE = re.compile(r"[0-9]*(?:\.([0-9]*))?(?:e([+-]?[0-9]+))?", re.IGNORECASE)
 _SCALE_MAX = 2**31 - 1
-_EXPONENT_DIGITS_MAX = 10
 _ROOT = "root"
 """What DynamoDB's messages call the path of a top-level value."""
 
@@ -123,10 +123,6 @@ def _check_scale(text: str) -> None:
     if parts is None:
         return
     fraction = parts[1] or ""
-    exponent = parts[2] or "0"
-    if (
-        len(exponent.lstrip("+-0")) > _EXPONENT_DIGITS_MAX
-        or abs(int(exponent)) > _SCALE_MAX
-        or len(fraction) - int(exponent) > _SCALE_MAX
-    ):
+    exponent = saturated(parts[2] or "0")
+    if abs(exponent) > _SCALE_MAX or len(fraction) - exponent > _SCALE_MAX:
         raise malformed()

@@ -17,6 +17,7 @@ from functools import cache, lru_cache, partial
 from itertools import product
 from typing import Final, NamedTuple
 
+from trizone.dynamo.digits import saturated
 from trizone.dynamo.errors import validation
 from trizone.dynamo.table import ScheduledAction
 
@@ -183,6 +184,6 @@ def _values(field: str, low: int, high: int, names: tuple[str, ...] = ()) -> lis
 def _number(text: str, low: int, high: int, names: tuple[str, ...] = ()) -> int:
     if text in names:
         return names.index(text) + 1
-    if not text.isdigit() or not low <= int(text) <= high:
+    if not text.isdigit() or not low <= saturated(text) <= high:
         raise ValueError(f"'{text}' is not a number from {low} to {high}")
-    return int(text)
+    return saturated(text)
