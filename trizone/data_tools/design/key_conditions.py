@@ -11,7 +11,15 @@ from itertools import product, takewhile
 from math import prod
 from typing import Final, NamedTuple
 
-from trizone.data_tools.design.distributions import Choices, ComputedShard, Field, RandomShard, ValueTemplate
+from trizone.data_tools.design.distributions import (
+    Choices,
+    ComputedShard,
+    Draw,
+    Field,
+    Numbered,
+    RandomShard,
+    ValueTemplate,
+)
 from trizone.data_tools.design.model import Comparison, Comparisons, Entity, equal_to
 from trizone.dynamo.table import KeySchema
 from trizone.dynamo.values import AttributeValue, Item
@@ -121,13 +129,26 @@ class _Resolver:
             order = {name, following.field.name} if self._keeps_order(following) else {name}
             comparison = self._wanted.get(following.field.name) if self._keeps_order(following) else None
             if following.is_text:
-                comparison = _inside(_joined(known)["S"], following.field, comparison)
+                comparison = self._in_text(_joined(known)["S"], following.field, comparison)
             elif comparison:
                 used |= order
             if comparison:
                 request[name] = comparison
             return KeyConditions([request], used, order)
         return KeyConditions([request], used, set())
+
+    def _in_text(self, prefix: str, field: Field, comparison: Comparison | None) -> Comparison | None:
+        """Return the key condition for a comparison of the field after `prefix`.
+
+        A string is padded by its own length, not the operand's: "12" begins "120000", but "000012" does not. So its
+        comparison narrows the key only if all values get the same padding.
+        """
+        if comparison is None or not field.width or self._entity.kind(field.name) != "S":
+            return _inside(prefix, field, comparison)
+        paddings = {max(0, field.width - length) for length in _extreme_lengths(self._entity, field.name)}
+        if len(paddings) != 1:
+            return _inside(prefix, field, None)
+        return _inside(prefix + "0" * paddings.pop(), Field(field.name), comparison)
 
     def _keeps_order(self, piece: _Piece) -> bool:
         """Return whether the key sorts in the order of this piece's values.
@@ -162,6 +183,37 @@ class _Resolver:
             else:
                 pieces += self._pieces(part.name, part.width, is_text=is_text)
         return pieces
+
+
+def _extreme_lengths(entity: Entity, name: str) -> set[int]:
+    """Return lengths of the attribute's text, among them the least and the greatest."""
+    values = [item[name] for item in entity.items if name in item]
+    match distribution := entity.distribution(name):
+        case None:
+            pass
+        case ValueTemplate():
+            return {len(Field(name).text(each)) for each in values} | _template_lengths(entity, distribution)
+        case Choices():
+            values += distribution.values
+        case ComputedShard() | RandomShard():
+            values += ({"N": str(number)} for number in (0, distribution.shards - 1))
+        case Numbered():
+            numbers = (1, distribution.distinct or entity.count)
+            values += (distribution.format.of({"n": {"N": str(number)}}) for number in numbers)
+        case _:
+            values.append(distribution.draw(Draw(number=1, quantile=0.0, size=1, count=1, written_s=None))[0])
+    return {len(Field(name).text(each)) for each in values}
+
+
+def _template_lengths(entity: Entity, template: ValueTemplate) -> set[int]:
+    """Return the least and the greatest length of the filled template."""
+    parts = [
+        {len(part)}
+        if isinstance(part, str)
+        else {max(part.width, length) for length in _extreme_lengths(entity, part.name) or {0}}
+        for part in template.parts
+    ]
+    return {sum(map(min, parts)), sum(map(max, parts))}
 
 
 def _joined(pieces: list[_Piece]) -> AttributeValue:

@@ -115,6 +115,30 @@ def test_a_number_in_a_string_gives_ranges_only_if_it_is_padded(field, is_served
     assert (use.failure, use.items_read < 20) == ("", is_served)
 
 
+@pytest.mark.parametrize(
+    ("codes", "comparison", "read_and_returned"),
+    [
+        (["120000", "125000", "990000"], {"begins_with": "12"}, (2, 2)),
+        (["120000", "125000", "990000"], {"<": "13"}, (2, 2)),
+        (["120000", "125000", "990000"], {"between": ["12", "13"]}, (2, 2)),
+        (["1200", "1250", "9900"], {"begins_with": "12"}, (2, 2)),
+        (["1200", "1250", "9900"], {">=": "1250"}, (2, 2)),
+        (["120000", "12500000", "990000"], {"begins_with": "12"}, (2, 2)),
+        (["12", "1250", "990000"], {"begins_with": "12"}, (3, 2)),
+        (["12", "1250", "990000"], {"<": "13"}, (3, 2)),
+    ],
+)
+def test_a_padded_string_is_compared_without_its_padding(codes, comparison, read_and_returned):
+    part = {"count": 3, "items": [{"code": code} for code in codes], "attributes": {"PK": "P", "SK": "C#{code:06}"}}
+    design = {
+        "tables": {"shop": {"partition_key": "PK", "sort_key": "SK"}},
+        "entities": {"part": part},
+        "patterns": {"some": {"read": "part", "where": {"code": comparison}, "expect": 2}},
+    }
+    (use,) = report(design).patterns
+    assert (use.items_read, use.items_returned) == read_and_returned
+
+
 def test_an_update_cannot_change_a_part_of_the_key():
     assert verdict({"update": "order", "set": ["orderDate"]}).failure == "An update cannot change the key orderKey."
 
