@@ -147,6 +147,8 @@ def test_a_template_takes_parameters(init):
         (SCHEMA | {"AttributeDefinitions": []}, (), "is not valid"),
         (model(), ("--table", "library"), "Give either"),
         (model(), ("--stage", "dev"), "is no template"),
+        (model(), ("--sam-env", "prod"), "is no template"),
+        (SCHEMA, ("--sam-env", "prod"), "is no template"),
         (None, ("no-such-file",), "cannot be read"),
     ],
     ids=lambda value: str(value)[:30],

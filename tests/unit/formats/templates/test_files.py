@@ -300,6 +300,13 @@ def test_a_slip_that_would_change_what_is_deployed_is_refused(tmp_path, text, ca
         StackTemplate(load(tmp_path / "any.yml").document, SCOPE)
 
 
+@pytest.mark.parametrize("text", ["Resources: {Q: {Type: AWS::SQS::Queue}}", "service: shop\nprovider: {name: aws}"])
+def test_a_cdk_stack_that_is_not_used_gives_a_warning(tmp_path, text):
+    (path := tmp_path / "any.yml").write_text(text)
+    added = set(load(path, LoadOptions(stack="Web")).document.warnings) - set(load(path).document.warnings)
+    assert ["CDK stack is not used" in each for each in added] == [True]
+
+
 def test_a_stage_that_is_not_used_gives_a_warning(tmp_path):
     (tmp_path / "any.yml").write_text("Resources: {Q: {Type: AWS::SQS::Queue}}")
     assert "stage is not used" in load(tmp_path / "any.yml", LoadOptions(stage="prod")).document.warnings[0]

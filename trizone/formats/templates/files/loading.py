@@ -58,7 +58,7 @@ def _configured(loaded: LoadedTemplate, settings: SamSettings) -> LoadedTemplate
     region = settings.region or loaded.region
     if dropped := ", ".join(key for key in settings.parameters if key not in declared):
         warning = f"These parameter_overrides are ignored, because the template lacks them: {dropped[:1_000]}."
-        loaded = replace(loaded, document=replace(loaded.document, warnings=(*loaded.document.warnings, warning)))
+        loaded = _with_warnings(loaded, warning)
     return replace(loaded, name=name, region=region, parameters=parameters, tags=settings.tags, has_settings=True)
 
 
@@ -99,9 +99,8 @@ def _load_data_file(path: Path, options: LoadOptions, sam_warnings: list[str]) -
             return replace(loaded, name=stack_name(stack.name), region=stack.region)
         if "service" in sections or "provider" in sections:  # serverless.yml
             composed = composed_parameters(path.parent, partial(_service_name, options))
-            return load_service(
-                parse(body, str(path), old_booleans=False), path.parent, replace(options, composed=composed)
-            )
+            service = parse(body, str(path), old_booleans=False)
+            return _outside_cdk(load_service(service, path.parent, replace(options, composed=composed)), options)
         if path.name in COMPOSE_FILES:
             folders = ", ".join(str(members(each).get("path")) for each in members(sections.get("services")).values())
             reason = f"Deploy each service by itself, after those whose outputs it needs: {folders[:1_000]}."
@@ -110,8 +109,17 @@ def _load_data_file(path: Path, options: LoadOptions, sam_warnings: list[str]) -
             raise TemplateError("This is a CDK project; run cdk synth and give cdk.out.", file=str(path))
         reason = "This is not a template: it has neither Resources, as CloudFormation's, nor service, as Serverless's."
         raise NotATemplateError(reason, file=str(path))
-    loaded = _template(body, path, options, document)
-    return replace(loaded, document=replace(loaded.document, warnings=(*loaded.document.warnings, *sam_warnings)))
+    return _with_warnings(_outside_cdk(_template(body, path, options, document), options), *sam_warnings)
+
+
+def _outside_cdk(loaded: LoadedTemplate, options: LoadOptions) -> LoadedTemplate:
+    """Add a warning if the options choose a stack, although the source has only one."""
+    unused = "The CDK stack is not used, because only a cdk.out folder has stacks to choose from."
+    return _with_warnings(loaded, unused) if options.stack else loaded
+
+
+def _with_warnings(loaded: LoadedTemplate, *warnings: str) -> LoadedTemplate:
+    return replace(loaded, document=replace(loaded.document, warnings=(*loaded.document.warnings, *warnings)))
 
 
 def _printing_command(path: Path) -> str:
