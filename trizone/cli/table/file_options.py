@@ -10,7 +10,7 @@ from trizone.cli.table.destination import add_destination, destination_for
 from trizone.data_tools.loading.flags import add_import_flags, options_from
 from trizone.toolkit.client import client_for
 from trizone.toolkit.client.target import add_target, parse_endpoint
-from trizone.toolkit.terminal.arguments import Parser
+from trizone.toolkit.terminal.arguments import Parser, folder_path
 from trizone.toolkit.terminal.progress import print_progress
 from trizone.toolkit.terminal.text import counted, printable
 
@@ -20,7 +20,7 @@ def add_file_commands(table: Parser) -> None:
     export = table.add_subcommand("export", "write a table's items, schema, tags and time to live to a folder", _export)
     export.add_argument("name", metavar="NAME", help="the table's name")
     export.add_argument(
-        "folder", type=Path, metavar="FOLDER", help="the folder to write, in the layout of a DynamoDB export"
+        "folder", type=_export_folder, metavar="FOLDER", help="the folder to write, in the layout of a DynamoDB export"
     )
     export.add_argument("--format", choices=("json", "ion"), default="json", help="write the data files in this format")
     add_target(export, url=parse_endpoint)
@@ -28,16 +28,25 @@ def add_file_commands(table: Parser) -> None:
     load = table.add_subcommand(
         "import", "create tables from an export, a model, or CSV, JSON, Ion or Excel files", _import
     )
-    load.add_argument("folder", type=Path, metavar="FOLDER", help="a folder, an archive or one file")
+    load.add_argument("folder", type=folder_path, metavar="FOLDER", help="a folder, an archive or one file")
     add_import_flags(load)
     add_destination(load, parse_endpoint)
+
+
+def _export_folder(text: str) -> Path:
+    if text == "-":
+        raise argparse.ArgumentTypeError(
+            "an export is a folder, not standard output; to print a table's items, "
+            "run trizone sql -e 'SELECT * FROM orders' --format typed-json with its name"
+        )
+    return Path(text)
 
 
 def _export(arguments: argparse.Namespace) -> None:
     from trizone.data_tools.loading.exporting import export_table
 
     export_format: Final = "ION" if arguments.format == "ion" else "DYNAMODB_JSON"
-    with client_for(arguments).api() as client:
+    with client_for(arguments).api(any_server=True) as client:
         result = export_table(client, arguments.name, arguments.folder, export_format, print_progress)
     print(printable(f"Exported {counted(result.items, 'item')} of {result.table} to {result.folder}"))
 

@@ -16,7 +16,7 @@ from trizone.cluster.objects.folder import FolderStore
 from trizone.cluster.objects.store import ObjectStoreError
 from trizone.cluster.runtime.clock import SystemClock
 from trizone.cluster.runtime.random_source import SystemRandom
-from trizone.data_tools.loading.schema import SCHEMA_FILE, check_same_table, describe_fully
+from trizone.data_tools.loading.schema import SCHEMA_FILE, check_identity, describe_fully, identity_of
 from trizone.errors import CommandError
 from trizone.formats.export_lines import ExportFormat, RecordPage
 from trizone.formats.export_writer import ExportState, ExportWriter
@@ -51,8 +51,8 @@ def export_table(
     table = schema["Table"]
     now = clock.wall()
     export = Export(
-        arn=f"{table['TableArn']}/export/{transfer_id(now, random.bytes(4))}",
-        table_id=table["TableId"],
+        arn=f"{table.get('TableArn', name)}/export/{transfer_id(now, random.bytes(4))}",
+        table_id=table.get("TableId", ""),
         started=now,
         time=now,
         bucket=printable(os.path.basename(os.path.realpath(folder))),
@@ -64,9 +64,9 @@ def export_table(
         # The schema is written only now that the writer has marked the export as unfinished. Without that mark, a lone
         # schema file would be imported as an empty table.
         await store.put(export.key(SCHEMA_FILE), msgspec.json.format(msgspec.json.encode(schema)))
-        async for page in _scan(client, name, table["ItemCount"], on_progress):
+        async for page in _scan(client, name, table.get("ItemCount", 0), on_progress):
             yield page
-        await asyncio.to_thread(check_same_table, client, name, table["TableId"])
+        await asyncio.to_thread(check_identity, client, name, identity_of(table))
 
     writer = ExportWriter(export, store, clock, random, save=lambda _: asyncio.sleep(0))  # it never resumes
     export_folder = folder / export.key("")

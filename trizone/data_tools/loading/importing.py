@@ -53,6 +53,8 @@ def import_path(
             for kind in {kind for _, kind in source.files}:
                 if advice := missing_library(kind):
                     raise CommandError(f"{advice}.")
+            for flag in options.unused_by({kind for _, kind in source.files}):
+                reporter.warn(f"{flag} is not used, because it is for another format than that of {path}.")
             return _Import(client, source, options).run()
     except OSError as error:
         raise CommandError(f"{error.filename or path} cannot be read: {error.strerror or error}.") from None

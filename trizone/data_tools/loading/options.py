@@ -11,6 +11,13 @@ from trizone.toolkit.terminal.text import counted
 
 DIALECTS: Final = ("aws-console", "tagged-json", "lists")
 """The values of --format that choose another reading of CSV or JSON."""
+_FORMATS_OF_OPTIONS: Final = {
+    "delimiter": {"CSV"},
+    "sheet": {"XLSX"},
+    "encoding": {"CSV", "DYNAMODB_JSON", "ION"},
+    **{name: {"CSV", "XLSX"} for name in ("number", "boolean", "json", "thousands", "trim", "skip_totals")},
+}
+"""The options that only the readers of some formats use."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -32,6 +39,11 @@ class ImportOptions:
     skip_totals: bool = False
     sheet: str = ""
     encoding: str = ""
+
+    def unused_by(self, formats: set[str]) -> list[str]:
+        """Return the given flags that have no effect on files of these formats."""
+        unused = (name for name, used in _FORMATS_OF_OPTIONS.items() if getattr(self, name) and not used & formats)
+        return [f"--{name.replace('_', '-')}" for name in unused]
 
 
 @dataclass

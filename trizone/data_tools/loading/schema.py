@@ -25,8 +25,9 @@ SCHEMA_FILE: Final = "table.json"
 def describe_fully(client: RouterClient, name: str) -> dict[str, Any]:
     """Return the content of a schema file. Raises ApiError."""
     described = client.call("DescribeTable", TableName=name)
-    tags = client.call("ListTagsOfResource", ResourceArn=described["Table"]["TableArn"])
-    return described | tags | client.call("DescribeTimeToLive", TableName=name)
+    pages = client.pages("ListTagsOfResource", "NextToken", {"ResourceArn": described["Table"].get("TableArn", name)})
+    tags = [tag for page in pages for tag in page.get("Tags") or ()]
+    return described | {"Tags": tags} | client.call("DescribeTimeToLive", TableName=name)
 
 
 def identity_of(table: dict[str, Any]) -> str:
@@ -52,7 +53,17 @@ def table_id(client: RouterClient, name: str) -> str:
 def check_same_table(client: RouterClient, name: str, expected_id: str) -> None:
     """Raise CommandError if the name now belongs to another table, and ApiError if it belongs to none."""
     if table_id(client, name) != expected_id:
-        raise CommandError(f"The table {name} was deleted and created again meanwhile.", code=1)
+        raise _created_again(name)
+
+
+def check_identity(client: RouterClient, name: str, identity: str) -> None:
+    """Do what `check_same_table` does, by the result of `identity_of`, which also suits a server without TableIds."""
+    if not is_still_table(client.call("DescribeTable", TableName=name)["Table"], identity):
+        raise _created_again(name)
+
+
+def _created_again(name: str) -> CommandError:
+    return CommandError(f"The table {name} was deleted and created again meanwhile.", code=1)
 
 
 def read_schema(path: Path) -> TableSpec:

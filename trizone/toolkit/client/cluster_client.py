@@ -156,9 +156,12 @@ class ClusterClient:
         return parse_endpoint(run.endpoint) if run else self.router.probe()
 
     @contextmanager
-    def api(self) -> Iterator[RouterClient]:
-        """Yield a router that answers, for DynamoDB's API. An ApiError in the block becomes a ClientError."""
-        with closing(RouterClient(self.router.probe(), self.router.variables)) as client:
+    def api(self, *, any_server: bool = False) -> Iterator[RouterClient]:
+        """Yield a router that answers, for DynamoDB's API. An ApiError in the block becomes a ClientError.
+
+        `any_server` also accepts a server that refuses the health check.
+        """
+        with closing(RouterClient(self.router.probe(any_status=any_server), self.router.variables)) as client:
             try:
                 yield client
             except ApiError as error:

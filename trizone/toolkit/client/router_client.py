@@ -40,9 +40,12 @@ class RouterClient(DynamoClient):
     headers: Mapping[str, str] = {}
     """The headers of the last response from an admin route or `probe`, with names in lower case."""
 
-    def probe(self, timeout_s: float = TIMEOUT_S) -> Endpoint:
-        """Check that the router answers, and return its endpoint with the scheme that worked."""
-        self._request("GET", "/", b"", timeout_s)
+    def probe(self, timeout_s: float = TIMEOUT_S, *, any_status: bool = False) -> Endpoint:
+        """Check that the router answers, and return its endpoint with the scheme that worked.
+
+        With `any_status`, an error counts as an answer too: other servers of DynamoDB's API have no health check.
+        """
+        self._request("GET", "/", b"", timeout_s, any_status=any_status)
         return self.endpoint
 
     def check_cluster(self, cluster_id: str) -> None:
@@ -95,7 +98,7 @@ class RouterClient(DynamoClient):
         """Return the error for a response that cannot be decoded."""
         return UnreachableError(f"The server at {self.endpoint} is not a Trizone router.")
 
-    def _request(self, method: str, path: str, body: bytes, timeout_s: float) -> bytes:
+    def _request(self, method: str, path: str, body: bytes, timeout_s: float, *, any_status: bool = False) -> bytes:
         """Call an admin route. Each call has a new connection, because it is not retried."""
         problem: Exception | None = None
         # HTTPS comes first, so that the signature is encrypted where the router offers it.
@@ -110,7 +113,10 @@ class RouterClient(DynamoClient):
                     headers = {HEALTH_HEADER: "1"} if path == "/" else {}
                     response, content = self._exchange(connection, method, path, body, headers)
             except ApiError as error:
-                raise _refusal(tried, path, error) from None
+                if not any_status:
+                    raise _refusal(tried, path, error) from None
+                self.endpoint = tried
+                return b""
             except ssl.SSLCertVerificationError as error:
                 raise UnreachableError(
                     f"The certificate of {tried} is not trusted ({error.verify_message}); "

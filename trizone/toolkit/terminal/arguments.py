@@ -8,6 +8,7 @@ import sys
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import suppress
 from functools import cached_property
+from pathlib import Path
 from typing import Any, NoReturn
 
 from trizone.cluster.runtime.text_files import closest, suggestion
@@ -173,6 +174,13 @@ def duration(text: str) -> float:
     if found := re.fullmatch(r"([0-9]{1,15}(?:\.[0-9]+)?) ?([smhd]?)", text):
         return float(found[1]) * _UNIT_SECONDS[found[2]]
     raise argparse.ArgumentTypeError(f"{text!r} is not a time, such as 90, 15m, 2h or 30d")
+
+
+def folder_path(text: str) -> Path:
+    """Parse an argument that names a folder. "-" usually means a standard stream, so it makes no folder."""
+    if text == "-":
+        raise argparse.ArgumentTypeError("a folder cannot be standard input or output; write ./- for one of that name")
+    return Path(text)
 
 
 def byte_size(text: str) -> int:
