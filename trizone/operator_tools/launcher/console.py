@@ -24,10 +24,16 @@ _PRIVILEGED_PORT_MAX: Final = 1023
 def check_installed() -> None:
     """Raise CommandError unless the console's optional dependency is installed."""
     if find_spec("nicegui") is None:
-        raise CommandError(
-            "The console needs the extra trizone[console]. In Trizone's repository, run tools/install console, "
-            "or pip install '.[console]' in your own environment."
-        )
+        raise CommandError(f"The console needs the extra trizone[console]. {_how_to_install(Path(sys.prefix))}")
+
+
+def _how_to_install(environment: Path) -> str:
+    """Return the advice for this Python environment. uv and pipx each leave a file in those that they manage."""
+    if (environment / "uv-receipt.toml").exists():
+        return "Run uv tool install --force 'path/to/trizone[console]', with the path of Trizone's repository."
+    if (environment / "pipx_metadata.json").exists():
+        return "Run pipx install --force 'path/to/trizone[console]', with the path of Trizone's repository."
+    return "In Trizone's repository, run tools/install console, or pip install '.[console]' in your own environment."
 
 
 class ConsoleListener:
