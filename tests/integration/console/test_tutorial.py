@@ -170,6 +170,18 @@ def test_selected_items_and_then_all_are_deleted_although_batches_come_back(page
     assert stored(api, "many") == []
 
 
+def test_a_reload_keeps_the_search(page, url, api):
+    new_table(api, "searched", [key("a", 1), key("a", 2), key("b", 1)])
+    visit(page, f"{url}/tables/searched")
+    expect(page.get_by_role("status")).to_contain_text("3 items")
+    page.get_by_label("(partition key)").fill("a")
+    press(page, "Run")
+    page.wait_for_url("**?search=*")
+    visit(page, page.url)
+    expect(page.get_by_role("status")).to_contain_text("2 items")
+    expect(page.get_by_label("(partition key)")).to_have_value("a")
+
+
 ID = {"AttributeName": "id", "AttributeType": "N"}
 SCHEMA = {"TableName": "made", "KeySchema": [{"AttributeName": "id", "KeyType": "HASH"}], "AttributeDefinitions": [ID]}
 MODEL = {

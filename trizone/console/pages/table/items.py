@@ -3,12 +3,15 @@
 from __future__ import annotations
 
 import asyncio
+import json
+from urllib.parse import urlencode
 
 from nicegui import ui
 
 from trizone.console.model.actions import ApiAction
 from trizone.console.model.item_actions import get_item, is_read, reads_table
 from trizone.console.model.paging import PAGE_ITEMS, PageStart, ResultPage, read_page
+from trizone.console.model.saved_search import PARAMETER, saved_search
 from trizone.console.model.table_forms import delete_items
 from trizone.console.model.values import item_rows, item_text
 from trizone.console.pages.code_panel import CodePanel
@@ -37,10 +40,13 @@ class _ItemBrowser:
     def __init__(self, header: TableHeader) -> None:
         self._session, self._table = session, table = header.session, header.table
         self._header = header
+        self._client = ui.context.client
+        saved = saved_search(self._client.request.query_params.get(PARAMETER, ""), table)
         with box("card"):
-            self._form = SearchForm(table, self.run, self._preview)
+            self._form = SearchForm(table, saved, self.run, self._preview)
             self._code = CodePanel(session.options, expanded=False)
-        self._search, self._starts, self._page = self._form.action(), [PageStart()], ResultPage(None)
+        self._search = ApiAction("Scan", {"TableName": table.name})
+        self._starts, self._page = [PageStart()], ResultPage(None)
         self._loading = asyncio.Lock()
         self._problem = ProblemLine()
         with box("card"):
@@ -69,13 +75,21 @@ class _ItemBrowser:
         """Show the first page of the form's search. A PartiQL write runs once, and the previous search is repeated."""
         with self._problem.catching():
             search = self._form.action()
-            if not is_read(search):
+            if is_read(search):
+                self._keep_in_address()
+            else:
                 response = await asyncio.to_thread(self._session.send, search)
                 ui.notify("The statement has run")
                 for item in response.get("Items", ()):
                     show_document("Returned item", item_text(item, (), typed=False))
                 search = self._search
             await self._read(search, [PageStart()])
+
+    def _keep_in_address(self) -> None:
+        """Put the form's search into the page's address, so that a reload repeats it."""
+        saved = self._form.saved().text()
+        query = json.dumps(f"?{urlencode({PARAMETER: saved})}" if saved else "")
+        self._client.run_javascript(f'history.replaceState(history.state, "", location.pathname + {query})')
 
     async def _reload(self) -> None:
         await self._load(self._search, self._starts)
