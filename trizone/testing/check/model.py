@@ -264,6 +264,8 @@ class Trial:
     """For `FAILED_WRITE`: the stack of the write that fails."""
     test_fails_anyway: bool = False
     """Whether the test fails an assertion even without a fault."""
+    is_at_limit: bool = False
+    """For `SECOND_CALL`: whether the call was chosen because it may take the last place below a limit."""
 
     def matches(self, exchange: Exchange) -> bool:
         """Return whether the request comes from the trial's site and callers."""

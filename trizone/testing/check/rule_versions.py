@@ -14,6 +14,8 @@ FIRST_RULES: Final = 1
 """Those of release 0.4.0."""
 SECOND_RULES: Final = 2
 """Those of release 0.5.0."""
+THIRD_RULES: Final = 3
+"""Those of release 0.6.0."""
 
 
 class AddedRule(NamedTuple):
@@ -35,8 +37,9 @@ ADDED_RULES: Final = (
     AddedRule(SECOND_RULES, _has_made_up_reply),
     AddedRule(SECOND_RULES, _is_among_parallel_requests),
     AddedRule(SECOND_RULES, lambda finding: finding.trial.test_fails_anyway),
+    AddedRule(THIRD_RULES, lambda finding: finding.trial.is_at_limit),
 )
-"""Races came with the second rules too. They are not listed, because they fail only a check that asks for that."""
+"""Races came with the second rules too. Those are not listed, because they fail only a check that asks for that."""
 RULES_VERSION: Final = max(each.version for each in ADDED_RULES)
 
 

@@ -26,6 +26,7 @@ from trizone.testing.check.model import (
     Trial,
 )
 from trizone.testing.check.races.experiments import RaceExperiments
+from trizone.testing.check.races.limits import limit_candidates
 from trizone.testing.check.races.rivals import KnownWrites
 from trizone.testing.check.races.windows import race_candidates
 from trizone.testing.check.targets import CallRoute, CallRoutes, SiteTarget, WaitingTrial, grouped
@@ -99,6 +100,7 @@ class TrialSearch:
         proposed = list(candidates(test, run, self._deciding))
         if self._is_pytest:
             proposed += race_candidates(test, run)
+            proposed += limit_candidates(test, run)
             self._writes.learn(test, run)
             if run.outcome == "assertion":
                 self._failing.add(test)
@@ -110,7 +112,7 @@ class TrialSearch:
                 route.failure = "no passing test reaches it"
             else:
                 route.waiting.append(WaitingTrial(self._rank(each, each.trial), each.trial, each.exchange, route))
-                route.waiting = sorted(route.waiting, key=lambda waiting: waiting.rank)[:KEPT_TRIALS]
+                route.waiting = _best(route.waiting)
 
     def _rank(self, candidate: Candidate, trial: Trial) -> tuple[int, ...]:
         """Rank a trial for variety. Failing tests and made-up replies are a last resort.
@@ -120,6 +122,8 @@ class TrialSearch:
         """
         is_made_up = trial.fault in MADE_UP
         is_failing = trial.test in self._failing
+        if trial.is_at_limit:
+            return (is_failing, -candidate.score, next(self._order))
         group = (trial.kind, trial.site, is_made_up, is_failing)
         family = (*group, trial.test.partition("[")[0])  # the test without its parameters
         usage = (*group, candidate.exchange.origin.entry, candidate.exchange.expression)
@@ -252,6 +256,14 @@ class TrialSearch:
         repeated = runner.run(stalled) if stalled and len(plan) == 1 else {}
         self.reruns += len(runs) + len(repeated)
         return {**runs, **repeated}
+
+
+def _best(waiting: list[WaitingTrial]) -> list[WaitingTrial]:
+    """Return the trials to keep. Those at a limit come late in their tests, so they compete only with each other."""
+    ranked = sorted(waiting, key=lambda each: each.rank)
+    usual = [each for each in ranked if not each.trial.is_at_limit]
+    at_limit = [each for each in ranked if each.trial.is_at_limit]
+    return usual[:KEPT_TRIALS] + at_limit[:KEPT_TRIALS]
 
 
 def _has_stalled(run: RecordedRun) -> bool:

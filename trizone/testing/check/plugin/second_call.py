@@ -14,6 +14,7 @@ import threading
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from contextvars import ContextVar, copy_context
+from itertools import dropwhile
 from threading import Thread  # a test's patch of threading.Thread must not reach it
 from types import FrameType, FunctionType
 from typing import Any, Final, Literal
@@ -109,11 +110,17 @@ class SecondCall:
         if (stack, operation) != (self._stack, self._trial.site.operation):
             return None
         self._occurrences += 1
+        if self._occurrences <= self._trial.occurrence and len(self._entered) > CAPTURED_MAX // 2:
+            self._forget_calls_before(entry)
         if self._occurrences != self._trial.occurrence + 1 or entry not in self._entered:
             return None
         arguments, entered_at = self._entered[entry]
         self._patience_s += SLOWDOWN_MAX * (_now() - entered_at)
         return same_call(entry, arguments)
+
+    def _forget_calls_before(self, entry: FrameType) -> None:
+        """Make room for later calls, since a test may make any number before the trial's."""
+        self._entered = dict(dropwhile(lambda each: each[0] is not entry, list(self._entered.items())))
 
     def _note_progress(self, stack: tuple[SourceLine, ...], operation: str) -> None:
         """Give the second call more time for each new request. One that polls for a lock repeats its requests."""

@@ -6,6 +6,7 @@ The evidence is a stored result that this serial order does not give. The test's
 rival upsets them.
 
 windows      finds the windows in a test's run
+limits       finds the calls that take the last place below a limit
 rivals       remembers which deletes and changes the application makes
 experiments  orders the reruns for one site
 outcomes     compares an overlapping run with a serial one

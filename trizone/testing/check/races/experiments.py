@@ -2,7 +2,8 @@
 
 The first rerun pauses the test's call before the write, and makes the same call again. That second call runs the
 application's own code, so it also shows whether a lock or a condition protects the window. Only if none does are other
-rivals tried, which the server makes without regard to locks.
+rivals tried, which the server makes without regard to locks. If nothing is confirmed, the calls that may be at a
+limit get a second call too.
 """
 
 from __future__ import annotations
@@ -27,7 +28,7 @@ from trizone.testing.check.races.windows import RaceWindow, items_read
 from trizone.testing.check.targets import SiteTarget, WaitingTrial
 
 EXPERIMENTS_MAX: Final = 3
-"""How many tests are tried for one site."""
+"""How many tests are tried for one site. As many calls at a limit may follow."""
 CHANGED: Final = "its requests changed in the rerun"
 NOT_REPEATABLE: Final = "the call cannot be made a second time, or fails in another thread"
 
@@ -38,31 +39,54 @@ class RaceExperiments:
     def __init__(self, rerun: Callable[[Trial], RecordedRun], writes: KnownWrites) -> None:
         self._rerun = rerun
         self._writes = writes
+        self._tried: set[Trial] = set()
 
     def examine(self, target: SiteTarget) -> None:
-        """Try a few different uses of the target's write, and note the results in its routes."""
-        tried: set[tuple[object, ...]] = set()
-        for _ in range(EXPERIMENTS_MAX):
-            waiting = next((each for each in target.waiting if _use(each) not in tried), None)
-            if waiting is None:
-                break
-            route = waiting.route
-            route.waiting = [each for each in route.waiting if each is not waiting]
-            calls = TwoCalls.of(self._rerun(waiting.trial))
-            if calls is None or not calls.is_repeatable:
-                route.failure = CHANGED if calls is None else NOT_REPEATABLE
-                continue
-            route.exercised += 1
-            for trial, verdict in self._verdicts(waiting.trial, calls):
-                if verdict is not None:
-                    route.note(SiteFinding(trial, waiting.exchange, verdict, output=""))
-                    if verdict.is_confirmed:
-                        break
-            # With other data, another test may confirm what is only possible in this one.
-            if route.finding is None or not any(each.changes for each in waiting.exchange.effects):
-                tried.add(_use(waiting))
+        """Try the target's write, and note the results in its routes."""
+        self._try_different_uses(target)
+        self._try_limits(target)
         for route in target.routes:
             route.waiting = []
+
+    def _try_different_uses(self, target: SiteTarget) -> None:
+        tried: set[tuple[object, ...]] = set()
+        for _ in range(EXPERIMENTS_MAX):
+            usual = (each for each in target.waiting if not each.trial.is_at_limit)
+            waiting = next((each for each in usual if _use(each) not in tried), None)
+            if waiting is None:
+                break
+            if not self._try(waiting):
+                continue
+            # With other data, another test may confirm what is only possible in this one.
+            if waiting.route.finding is None or not any(each.changes for each in waiting.exchange.effects):
+                tried.add(_use(waiting))
+
+    def _try_limits(self, target: SiteTarget) -> None:
+        for _ in range(EXPERIMENTS_MAX):
+            at_limit = (each for each in target.waiting if each.trial.is_at_limit)
+            waiting = next(
+                (each for each in at_limit if replace(each.trial, is_at_limit=False) not in self._tried), None
+            )
+            if waiting is None:
+                break
+            self._try(waiting)
+
+    def _try(self, waiting: WaitingTrial) -> bool:
+        """Run a trial with its rivals, and return whether the call could be made a second time."""
+        route = waiting.route
+        route.waiting = [each for each in route.waiting if each is not waiting]
+        self._tried.add(waiting.trial)
+        calls = TwoCalls.of(self._rerun(waiting.trial))
+        if calls is None or not calls.is_repeatable:
+            route.failure = CHANGED if calls is None else NOT_REPEATABLE
+            return False
+        route.exercised += 1
+        for trial, verdict in self._verdicts(waiting.trial, calls):
+            if verdict is not None:
+                route.note(SiteFinding(trial, waiting.exchange, verdict, output=""))
+                if verdict.is_confirmed:
+                    break
+        return True
 
     def _verdicts(self, trial: Trial, calls: TwoCalls) -> Iterator[tuple[Trial, SiteVerdict | None]]:
         """Yield a verdict for each rival, and make the reruns for it only when it is asked for."""
@@ -77,6 +101,8 @@ class RaceExperiments:
                 yield trial, self._after_read(trial, trial.aimed_at(calls.run, read))
             return
         yield trial, self._against_second_call(trial, calls, window)
+        if trial.is_at_limit:
+            return  # a limit does not matter to the other rivals
         # The second call has found the item as the first had read it, so its effect is the undisturbed one.
         effect = calls.effect_of_second(window.key)
         if effect is None or window.key not in items_read(window.read):

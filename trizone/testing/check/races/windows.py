@@ -15,7 +15,7 @@ from trizone.testing.check.candidates import Candidate
 from trizone.testing.check.model import FAILED_WRITE, SECOND_CALL, CallSite, Exchange, RecordedRun, Trial, joint_depth
 
 CALLS_MAX: Final = 100
-"""How many calls of one test are searched."""
+"""How many calls of one test get a trial."""
 REQUESTS_MAX: Final = 200
 """How many requests of one call are searched."""
 PARALLEL: Final = "one call makes this write in several threads or tasks"
@@ -36,14 +36,14 @@ def items_read(read: Exchange) -> list[str]:
     return read.found if read.group == "page" else read.keys
 
 
-def calls_of(run: RecordedRun) -> list[list[Exchange]]:
-    """Return the run's calls. Those that overlap another are left out, since their order varies anyway."""
+def calls_of(run: RecordedRun, most: int | None = CALLS_MAX) -> list[list[Exchange]]:
+    """Return the run's first calls. Those that overlap another are left out, since their order varies anyway."""
     exchanges = [each for each in run.exchanges if each.site is not None and each.origin.call]
     positions = defaultdict[str, list[int]](list)
     for position, each in enumerate(exchanges):
         positions[each.origin.call].append(position)
     unbroken = [each for each in positions.values() if each[-1] - each[0] < len(each)]
-    return [exchanges[each[0] : each[-1] + 1][:REQUESTS_MAX] for each in unbroken[:CALLS_MAX]]
+    return [exchanges[each[0] : each[-1] + 1][:REQUESTS_MAX] for each in unbroken[:most]]
 
 
 def windows_of(call: list[Exchange]) -> Iterator[RaceWindow]:
@@ -68,20 +68,29 @@ def windows_of(call: list[Exchange]) -> Iterator[RaceWindow]:
             used.add(read.origin.request)
 
 
+def first_windows(call: list[Exchange]) -> list[RaceWindow]:
+    """Return the first window for each stack of a write, since a loop needs only one."""
+    first_by_stack = {each.write.stack: each for each in reversed(list(windows_of(call)))}
+    return list(reversed(first_by_stack.values()))
+
+
+def is_parallel_write(write: Exchange, call: list[Exchange]) -> bool:
+    """Return whether the call makes this write in several threads or tasks, whose order varies."""
+    return write.origin.is_parallel and sum(each.stack == write.stack for each in call) > 1
+
+
 def race_candidates(test: str, run: RecordedRun) -> Iterator[Candidate]:
     """Yield the trials for each call. They blame the write in the function that leads to both requests."""
     second_call = Trial(test, "race", CallSite(), SECOND_CALL, 0)
     for call in calls_of(run):
-        windows = list(windows_of(call))
-        first_by_stack = {each.write.stack: each for each in reversed(windows)}  # a loop needs only one
-        for read, write, _, _ in reversed(first_by_stack.values()):
+        for read, write, _, _ in first_windows(call):
             depth = joint_depth(write, read)
-            if write.origin.is_parallel and sum(each.stack == write.stack for each in call) > 1:
+            if is_parallel_write(write, call):
                 yield Candidate("race", write, reason=PARALLEL, depth=depth, depth_max=depth)
                 continue
             score = 1 + any(each.changes for each in write.effects)
             yield Candidate("race", write, second_call.aimed_at(run, write), score, depth=depth, depth_max=depth)
-        if gap := _gap(call, windows):
+        if gap := _gap(call, list(windows_of(call))):
             marker, write = gap
             depth = joint_depth(write, marker)
             trial = replace(second_call, fault=FAILED_WRITE, refused=write.stack).aimed_at(run, call[0])
