@@ -9,6 +9,9 @@ A report also has the version of its rules, and the sites that it has seen. At s
 rules is *deferred*: it is reported, but does not fail the check. Releases 0.4.0 and 0.5.0 did not list the sites that
 passed all their trials, so those count as new.
 
+A run may cover only some tests, and no runner says so reliably. A report that replaces the baseline therefore keeps
+what the run has not reached, as long as the call is still in the source. Such a site keeps its version of the rules.
+
 A route is the stack of a request: `places` in the source, and the same as `executed`.
 """
 
@@ -16,14 +19,15 @@ from __future__ import annotations
 
 import json
 import os
-from collections import defaultdict
-from collections.abc import Iterable, Iterator
+from collections import Counter, defaultdict
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 from pathlib import Path
 from typing import Any, NamedTuple
 
 from trizone.cluster.runtime.text_decoding import decode_text, read_limited
 from trizone.testing.check.model import KINDS, CallSite, Kind
+from trizone.testing.check.report import KeptSite
 from trizone.testing.check.rule_versions import FIRST_RULES, RULES_VERSION, SECOND_RULES, version_needed
 from trizone.testing.check.sources import SourceFiles, is_vendored
 from trizone.testing.check.targets import CallRoute, SiteTarget
@@ -43,6 +47,13 @@ class _ListedSite(NamedTuple):
     expression: str = ""
     fingerprint: str = ""
     test: str = ""
+    rules_version: int = RULES_VERSION
+
+    @property
+    def site(self) -> CallSite:
+        """The entry's line, or else its shape of request."""
+        site = CallSite(self.file, self.line, self.function, operation=self.operation)
+        return site if self.file else replace(site, table=self.table, expression=self.expression)
 
 
 class _SeenSite(NamedTuple):
@@ -50,6 +61,7 @@ class _SeenSite(NamedTuple):
 
     site: CallSite
     fingerprint: str
+    rules_version: int
 
 
 class _EarlierReport(NamedTuple):
@@ -57,16 +69,14 @@ class _EarlierReport(NamedTuple):
 
     entries: list[_ListedSite]
     seen: set[_SeenSite]
-    rules_version: int
 
 
 class Baseline:
     """The entries that have no site yet. The constructor raises ValueError for a file that is no report."""
 
     def __init__(self, path: Path | None, root: Path, sources: SourceFiles) -> None:
-        self._entries, self._seen, self._rules_version = (
-            _read(path) if path else _EarlierReport([], set(), RULES_VERSION)
-        )
+        self._entries, self._seen = _read(path) if path else _EarlierReport([], set())
+        self._spare: list[_ListedSite] = []  # the entries of equal calls, of which the run has reached only some
         # A file may be relative to the current folder, or to that of the baseline.
         folder = path.parent if path else root
         files = {each.file for each in self._entries} | {each.site.file for each in self._seen}
@@ -90,10 +100,52 @@ class Baseline:
         for (kind, sites), entries in competing.items():
             if sites and len(entries) >= len(sites):
                 self._entries = [each for each in self._entries if each not in entries]
+                self._spare += self._spare_among(entries, sites)
                 yield from ((kind, site) for site in sorted(sites))
+
+    def _spare_among(self, entries: list[_ListedSite], sites: frozenset[CallSite]) -> list[_ListedSite]:
+        """Return the entries that are left when each site takes a near one, and whose text is at another line too."""
+        nearest_first = sorted(entries, key=lambda entry: min(abs(site.line - entry.line) for site in sites))
+        reached = Counter(map(self._sources.fingerprint, sites))
+        left = nearest_first[len(sites) :]
+        return [each for each in left if not each.fingerprint or self._copies(each) > reached[each.fingerprint]]
 
     def likeliest(self, routes: Iterable[CallRoute]) -> list[tuple[Kind, CallSite]]:
         """Give each remaining entry the most similar site on these routes, and return those sites."""
+        return list(self._paired(routes).values())
+
+    def unreached(self, routes: Iterable[CallRoute], sites: Sequence[CallSite]) -> list[KeptSite]:
+        """Return the entries that these routes do not take, and the seen sites that are not among today's `sites`."""
+        taken = self._paired(routes)
+        functions = {replace(each, line=0) for each in sites}
+        left = (each for number, each in enumerate(self._entries) if number not in taken)
+        entries = [*self._spare, *(each for each in left if self._is_elsewhere(each, functions))]
+        kept = [KeptSite(each.kind, each.site, each.fingerprint, each.rules_version) for each in entries]
+        known = self._known(sites).values()
+        reached = Counter((replace(each.site, line=0), each.fingerprint) for each in known)
+        unseen = []
+        for each in sorted(self._seen.difference(known)):
+            twins = reached[replace(each.site, line=0), each.fingerprint]
+            if not twins or self._copies(each) > twins:
+                unseen.append(each)
+        return kept + [KeptSite(None, *each) for each in unseen if self._is_elsewhere(each, functions)]
+
+    def _is_elsewhere(self, earlier: _ListedSite | _SeenSite, functions: set[CallSite]) -> bool:
+        """Return whether another test may still reach this call. `functions` has today's sites without their lines."""
+        if not earlier.site.file or self._copies(earlier):
+            return True
+        # The call's text has changed or is unknown, so its function must identify it.
+        places = [replace(earlier.site, file=file, line=0) for file in self._files[earlier.site.file]]
+        return functions.isdisjoint(places) and any(map(self._sources.may_call, places))
+
+    def _copies(self, earlier: _ListedSite | _SeenSite) -> int:
+        """Count the lines of its file that have the call's text."""
+        if not earlier.fingerprint:
+            return 0
+        return max(self._sources.fingerprints(file)[earlier.fingerprint] for file in self._files[earlier.site.file])
+
+    def _paired(self, routes: Iterable[CallRoute]) -> dict[int, tuple[Kind, CallSite]]:
+        """Return the most similar site by the position of each remaining entry that gets one."""
         pairs = []
         for route in routes:
             for number, entry in enumerate(self._entries):
@@ -103,26 +155,28 @@ class Baseline:
             accepted = (self._entries[number].kind, site)
             if number not in taken and accepted not in taken.values():
                 taken[number] = accepted
-        return list(taken.values())
+        return taken
 
     def deferred(self, targets: Iterable[SiteTarget], sites: Iterable[CallSite]) -> set[tuple[Kind, CallSite]]:
         """Return the targets at known sites whose confirmed findings all need newer rules. `sites` are today's."""
-        if self._rules_version >= RULES_VERSION:
+        if all(each.rules_version >= RULES_VERSION for each in self._seen):
             return set()
         known = self._known(sites)
         return {(each.kind, each.site) for each in targets if self._is_deferred(each, known)}
 
-    def _is_deferred(self, target: SiteTarget, known: set[CallSite]) -> bool:
+    def _is_deferred(self, target: SiteTarget, known: dict[CallSite, _SeenSite]) -> bool:
         confirmed = {each: each.finding for each in target.routes if each.finding and each.finding.verdict.is_confirmed}
         for route, finding in confirmed.items():
             # The first rules named the request's own line, even in a wrapper.
-            place = route.places[0] if self._rules_version == FIRST_RULES else target.site
-            if place not in known or version_needed(finding) <= self._rules_version:
+            own, blamed = (known[each].rules_version if each in known else 0 for each in (route.places[0], target.site))
+            if own != FIRST_RULES and blamed <= FIRST_RULES:
+                return False
+            if version_needed(finding) <= (blamed if blamed > FIRST_RULES else own):
                 return False
         return bool(confirmed)
 
-    def _known(self, sites: Iterable[CallSite]) -> set[CallSite]:
-        """Return the sites that the baseline has seen with the same text. Each of its sites stands for the nearest."""
+    def _known(self, sites: Iterable[CallSite]) -> dict[CallSite, _SeenSite]:
+        """Pair the sites with those that the baseline has seen with the same text. Each stands for the nearest."""
         alike = defaultdict[CallSite, list[CallSite]](list)
         for site in sites:
             alike[replace(site, line=0)].append(site)
@@ -134,11 +188,11 @@ class Baseline:
                     if seen.fingerprint in ("", self._sources.fingerprint(site)):
                         pairs.append((abs(site.line - earlier.line), seen, site))
         paired: set[_SeenSite] = set()
-        known: set[CallSite] = set()
+        known: dict[CallSite, _SeenSite] = {}
         for _, seen, site in sorted(pairs):
             if seen not in paired and site not in known:
                 paired.add(seen)
-                known.add(site)
+                known[site] = seen
         return known
 
     def _fitting(self, entry: _ListedSite, route: CallRoute) -> Iterator[CallSite]:
@@ -191,7 +245,7 @@ def _distance(entry: _ListedSite, route: CallRoute, site: CallSite) -> tuple[boo
 def _read(path: Path) -> _EarlierReport:
     try:
         report = json.loads(decode_text(read_limited(path)))
-        return _EarlierReport(_entries_of(report), set(_seen_in(report)), _rules_version_of(report))
+        return _EarlierReport(_entries_of(report), set(_seen_in(report)))
     except OSError as error:
         raise ValueError(f"The baseline {path} cannot be read: {error.strerror}.") from None
     except (ValueError, RecursionError) as error:
@@ -213,7 +267,8 @@ def _entries_of(report: object) -> list[_ListedSite]:
             if wrong := [member for member, value in texts.items() if not isinstance(value, str)]:
                 raise ValueError(f"the {wrong[0]} of an entry of {name!r} is not a string")
             line = entry.get("line")
-            sites.append(_ListedSite(entry["kind"], line=line if isinstance(line, int) else 0, **texts))
+            listed = _ListedSite(entry["kind"], line=line if isinstance(line, int) else 0, **texts)
+            sites.append(listed._replace(rules_version=_version_at(entry, _rules_version_of(report))))
     return sites
 
 
@@ -225,18 +280,25 @@ def _rules_version_of(report: dict[str, Any]) -> int:
     return version
 
 
+def _version_at(entry: dict[str, Any], report_version: int) -> int:
+    """Return the version of the rules that have checked a site. It has its own if it was kept from an older report."""
+    version = entry.get("rules_version")
+    return version if type(version) is int and version >= FIRST_RULES else report_version
+
+
 def _seen_in(report: dict[str, Any]) -> Iterator[_SeenSite]:
     """Yield the sites of all of a report's lists. Malformed ones are skipped, since earlier releases ignored them."""
+    version = _rules_version_of(report)
     for name in ("sites", "findings", "accepted", "not_exercised"):
         entries = report.get(name)
         if isinstance(entries, list):
-            yield from (_seen_site(each) for each in entries if isinstance(each, dict))
+            yield from (_seen_site(each, version) for each in entries if isinstance(each, dict))
 
 
-def _seen_site(entry: dict[str, Any]) -> _SeenSite:
+def _seen_site(entry: dict[str, Any], report_version: int) -> _SeenSite:
     texts = {member: str(entry.get(member) or "") for member in _TEXTS}
     line = entry["line"] if isinstance(entry.get("line"), int) else 0
     site = CallSite(texts["file"], line, texts["function"], operation=texts["operation"])
     if not site.file:
         site = replace(site, table=texts["table"], expression=texts["expression"])
-    return _SeenSite(site, texts["fingerprint"])
+    return _SeenSite(site, texts["fingerprint"], _version_at(entry, report_version))

@@ -26,6 +26,16 @@ NOT_EXERCISED_MAX: Final = 20
 NOTHING_APPLIES: Final = "none of the behaviours applies to these calls as the tests make them"
 
 
+class KeptSite(NamedTuple):
+    """A baseline's site that this run has not reached. With a `kind` it is accepted, and without one only known."""
+
+    kind: Kind | None
+    site: CallSite
+    fingerprint: str
+    rules_version: int
+    """The version of the rules that have last checked the site."""
+
+
 class CheckReport(NamedTuple):
     """A check's result: the `targets` that were checked, and the sites that the user has `accepted`."""
 
@@ -197,8 +207,10 @@ def _wrapped(label: str, text: str) -> list[str]:
     )
 
 
-def json_form(report: CheckReport, fingerprint: Callable[[CallSite], str]) -> dict[str, Any]:
-    """Return the report file's content. docs/using/check.md describes it."""
+def json_form(
+    report: CheckReport, fingerprint: Callable[[CallSite], str], kept: Sequence[KeptSite] = ()
+) -> dict[str, Any]:
+    """Return the report file's content. docs/using/check-baselines.md describes it."""
 
     def place_form(site: CallSite) -> dict[str, Any]:
         request = {"operation": site.operation, "table": site.table, "expression": site.expression}
@@ -207,6 +219,11 @@ def json_form(report: CheckReport, fingerprint: Callable[[CallSite], str]) -> di
     def site_form(kind: Kind | None, site: CallSite) -> dict[str, Any]:
         return {"kind": kind, **place_form(site)}
 
+    def kept_form(each: KeptSite) -> dict[str, Any]:
+        older = {"rules_version": each.rules_version} if each.rules_version != RULES_VERSION else {}
+        return place_form(each.site) | {"fingerprint": each.fingerprint or None} | older
+
+    accepted = [site_form(kind, site) for kind, site in report.accepted]
     findings = [site_form(each.target.kind, each.target.site) | _details(each, report) for each in report.findings]
     not_exercised = [site_form(each.kind, each.site) | {"reason": each.reason} for each in report.not_exercised]
     not_applicable = [site_form(None, each) | {"reason": NOTHING_APPLIES} for each in report.other_sites]
@@ -214,9 +231,9 @@ def json_form(report: CheckReport, fingerprint: Callable[[CallSite], str]) -> di
         "rules_version": RULES_VERSION,
         "complete": report.is_complete,
         "findings": findings,
-        "accepted": [site_form(kind, site) for kind, site in report.accepted],
+        "accepted": accepted + [{"kind": each.kind, **kept_form(each)} for each in kept if each.kind],
         "not_exercised": not_exercised + not_applicable,
-        "sites": [place_form(each) for each in report.sites],
+        "sites": [place_form(each) for each in report.sites] + [kept_form(each) for each in kept if not each.kind],
     }
 
 

@@ -18,12 +18,12 @@ from typing import Final, NamedTuple
 
 from trizone.testing.check.baseline import Baseline
 from trizone.testing.check.model import KINDS, CallSite, Kind, Trial
-from trizone.testing.check.report import CheckReport, json_form, text_lines
+from trizone.testing.check.report import CheckReport, KeptSite, json_form, text_lines
 from trizone.testing.check.sarif import sarif_form
 from trizone.testing.check.search import Runner, TrialSearch
 from trizone.testing.check.sources import SourceFiles
 from trizone.testing.check.targets import CallRoute, CallRoutes, grouped
-from trizone.toolkit.terminal.text import printable
+from trizone.toolkit.terminal.text import counted, printable
 
 INTERRUPTED: Final = "The check was interrupted, so these findings are not complete."
 RACES_PASS: Final = "Races change the exit code only with --trizone-fail-on-race."
@@ -76,9 +76,8 @@ class CheckSession:
 
     def report(self, command: Callable[[Trial], str]) -> CheckReport:
         """Return what is known so far. `command` gives the command line that repeats a trial."""
-        routes = [each for each in self._routes.active if self._is_selected(each, each.depth)]
-        # Entries that fit several sites go to those that have turned out to need one.
-        listed = self._baseline.likeliest([*(each for each in routes if each.finding), *self._commented])
+        routes = self._selected_routes()
+        listed = self._baseline.likeliest(self._needing_an_entry())
         commented = {route: place for route in routes if (place := self._commented_place(route))}
         accepted = commented | _passing_through(routes, set(listed)) | self._accepted
         covered = {each.executed[0] for each in (*routes, *accepted)}
@@ -111,7 +110,10 @@ class CheckSession:
             lines.append(RACES_PASS)
         if not report.is_complete:
             lines.append(INTERRUPTED)
-        content = json_form(report, self._sources.fingerprint)
+        kept = self._kept(report)
+        if entries := sum(1 for each in kept if each.kind):
+            lines.append(f"The baseline keeps {counted(entries, 'accepted site')} that this run has not checked.")
+        content = json_form(report, self._sources.fingerprint, kept)
         files = {}
         if options.report and not report.is_complete and _is_same(options.report, options.baseline):
             beside = options.report.with_suffix(".partial.json")
@@ -128,6 +130,19 @@ class CheckSession:
                 lines.append(f"Error: {file} cannot be written: {error.strerror}.")
                 has_failed = True
         return lines, has_failed
+
+    def _selected_routes(self) -> list[CallRoute]:
+        return [each for each in self._routes.active if self._is_selected(each, each.depth)]
+
+    def _needing_an_entry(self) -> list[CallRoute]:
+        """Return the routes that may take the baseline's entries which fit several sites."""
+        return [*(each for each in self._selected_routes() if each.finding), *self._commented]
+
+    def _kept(self, report: CheckReport) -> list[KeptSite]:
+        """Return what a report that replaces the baseline takes over from it, since any run may skip tests."""
+        if not (report.is_complete and _is_same(self.options.report, self.options.baseline)):
+            return []
+        return self._baseline.unreached(self._needing_an_entry(), report.sites)
 
     def _is_selected(self, route: CallRoute, depth: int) -> bool:
         """Return whether `only` names the route's kind, one of its lines, or a file up to the blamed line's `depth`."""

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import os
 import re
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Iterator
 from contextlib import suppress
 from dataclasses import replace
@@ -70,14 +70,21 @@ class SourceFiles:
         text = "".join(_LAYOUT.sub("", line) for line in self._call(site))
         return blake2b(text.encode(), digest_size=8).hexdigest() if text else ""
 
+    def may_call(self, site: CallSite) -> bool:
+        """Return whether the site's file still names its function and its operation, in any style."""
+        text = "\n".join(self._lines(site.file)).replace("_", "").lower()
+        function = site.function.rpartition(".")[2].replace("_", "").lower()
+        operation = site.operation.lower().removesuffix("items").removesuffix("item")  # as document clients name it
+        return bool(text) and operation in text and (function in text or function.endswith(">"))
+
     def original(self, site: CallSite) -> CallSite:
         """Return the same line in the source, if the site lies in a build's copy. Otherwise return the site."""
         file, numbers = self._original_of(site.file)
         return replace(site, file=file, line=numbers[site.line]) if site.line in numbers else site
 
-    def _all_fingerprints(self, file: str) -> set[str]:
-        """Return the fingerprint of every line of a file."""
-        return {self.fingerprint(CallSite(file, number + 1)) for number in range(len(self._lines(file)))}
+    def _all_fingerprints(self, file: str) -> Counter[str]:
+        """Count the lines of a file by their fingerprints."""
+        return Counter(self.fingerprint(CallSite(file, number + 1)) for number in range(len(self._lines(file))))
 
     def _call(self, site: CallSite) -> Iterator[str]:
         """Yield the site's line, and the following ones until its parentheses are closed."""

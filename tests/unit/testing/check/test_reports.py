@@ -214,3 +214,55 @@ def test_a_wrong_version_of_the_rules_is_refused(tmp_path, version):
     known = save(tmp_path / "known.json", json.dumps({"findings": [], "rules_version": version}))
     with pytest.raises(ValueError, match="its rules_version is not"):
         checked(tmp_path, baseline=known)
+
+
+def renewed(folder, *programs):
+    """Check with the last report as both the baseline and the report."""
+    return checked(folder, *programs, baseline=folder / "report.json")
+
+
+PAY = at(2, function="pay")
+REFUND = at(4, function="refund")
+SHOP = "def pay():\n    update_item(1)\ndef refund():\n    update_item(2)\n"
+
+
+def test_a_partial_run_keeps_the_baselines_other_entries(tmp_path):
+    save(tmp_path / "app.py", SHOP)
+    checked(tmp_path, PAY, REFUND)
+    for programs in ([PAY], [REFUND], [], [PAY, REFUND]):
+        report = renewed(tmp_path, *programs)
+        assert sorted(places(report, "accepted")) == sorted(places(report, "sites")) == ["app.py:2", "app.py:4"]
+        assert (report["failed"], "The baseline keeps" in report["text"]) == (False, len(programs) < 2)
+
+
+@pytest.mark.parametrize(
+    ("source", "is_kept"),
+    [
+        pytest.param(SHOP.replace("def refund", "\ndef refund"), True, id="moved"),
+        pytest.param(SHOP.replace("(2)", "(3)"), True, id="edited"),
+        pytest.param(SHOP.partition("def refund")[0], False, id="removed"),
+    ],
+)
+def test_an_entry_that_is_not_reached_stays_while_its_call_does(tmp_path, source, is_kept):
+    save(tmp_path / "app.py", SHOP)
+    checked(tmp_path, PAY, REFUND)
+    save(tmp_path / "app.py", source)
+    report = renewed(tmp_path, PAY)
+    assert ("app.py:4" in places(report, "accepted"), "app.py:4" in places(report, "sites")) == (is_kept, is_kept)
+
+
+@pytest.mark.parametrize(("source", "entries"), [("add()\nadd()\n", 2), ("add()\n", 1)])
+def test_a_partial_run_keeps_the_entry_of_an_equal_line(tmp_path, source, entries):
+    save(tmp_path / "app.py", "add()\nadd()\n")
+    checked(tmp_path, at(1), at(2))
+    save(tmp_path / "app.py", source)
+    report = renewed(tmp_path, at(1))
+    assert places(report, "accepted") == places(report, "sites") == ["app.py:1", "app.py:2"][:entries]
+
+
+def test_a_site_that_is_not_reached_keeps_its_version_of_the_rules(tmp_path, monkeypatch):
+    save(tmp_path / "app.py", "add(1)\nadd(2)")
+    checked(tmp_path, at(1, "is safe"), at(2, "is safe"))
+    upgrade(monkeypatch)
+    renewed(tmp_path, at(1, "is safe"))
+    assert [each["deferred"] for each in renewed(tmp_path, at(1), at(2))["findings"]] == [False, True]
