@@ -16,6 +16,7 @@ from pathlib import Path
 from types import CodeType, FrameType
 from typing import Final, Literal, NamedTuple
 
+from trizone.testing.check.helper_modules import PYTHON, HelperModules
 from trizone.testing.check.model import CALLERS_MAX, SourceLine
 from trizone.testing.check.sources import is_vendored
 
@@ -50,6 +51,7 @@ class CallSites:
         self.test_files: set[str] = set()
         self._root = root
         self._files: dict[str, SourceFile] = {}
+        self._helpers = HelperModules(root, PYTHON, self._is_test)
 
     def callers(self, frame: FrameType | None) -> tuple[list[CallerFrame], bool]:
         """Return the application's frames, outermost first, and whether test code has called the outermost.
@@ -109,9 +111,15 @@ class CallSites:
         if is_vendored(path, self._root):
             return SourceFile("library")
         name = os.path.relpath(path, self._root)
+        return SourceFile("test" if self._is_test(name) or self._helpers.is_helper(name) else "application", name)
+
+    def _is_test(self, name: str) -> bool:
+        """Return whether pytest has collected the file with this relative path, or its name or folder is a test's."""
+        path = Path(os.path.normpath(self._root / name))
         folders = (self._root.name, *Path(name).parts[:-1]) if path.is_relative_to(self._root) else Path(name).parts
-        is_test = str(path) in self.test_files or _TEST_FILE.fullmatch(path.name) or TEST_FOLDERS.intersection(folders)
-        return SourceFile("test" if is_test else "application", name)
+        return bool(
+            str(path) in self.test_files or _TEST_FILE.fullmatch(path.name) or TEST_FOLDERS.intersection(folders)
+        )
 
 
 def stack_of(callers: list[CallerFrame]) -> tuple[SourceLine, ...]:

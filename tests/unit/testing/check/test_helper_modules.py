@@ -1,0 +1,47 @@
+"""Which modules among the application's files count as helpers of its tests."""
+
+import pytest
+
+from trizone.testing.check.helper_modules import JAVASCRIPT, PYTHON, HelperModules
+
+PYTHON_PROJECTS = {
+    "a name that says so": ({"app/testutils/db.py": "", "app/db_test_helpers.py": ""}, 2),
+    "similar names": ({"latest/utility.py": "", "contest_tools.py": "", "attestation/kit.py": ""}, 0),
+    "an application that only tests import": ({"shop.py": "", "test_it.py": "import shop"}, 0),
+    "a helper that only tests import": ({"app/factories.py": "", "test_it.py": "from app import factories"}, 1),
+    "a test framework": ({"app/tables.py": "import pytest", "test_it.py": "import app.tables"}, 1),
+    "helpers of helpers": ({"support/a.py": "from . import b", "support/b.py": "from .a import c"}, 2),
+    "the application imports it": ({"app/helpers.py": "", "app/main.py": "from .helpers import load"}, 0),
+    "it does so late": ({"src/app/utils.py": "", "src/app/main.py": "def f():\n    import app.utils"}, 0),
+    "it does so indirectly": ({"utils/a.py": "", "utils/b.py": "from . import a", "main.py": "import utils.b"}, 0),
+    "it imports a namesake": ({"seeds/db.py": "", "app/db.py": "", "app/main.py": "from . import db"}, 1),
+    "it has a test of its own": ({"db_helpers.py": "", "test_db_helpers.py": "import db_helpers"}, 0),
+    "an entry point": ({"support/tickets.py": "def lambda_handler(event, context): ..."}, 0),
+    "comments": ({"tables.py": "# trizone: test code", "testkit.py": "# trizone: application code"}, 1),
+    "broken source": ({"helpers.py": "", "main.py": "helpers ("}, 1),
+}
+JAVASCRIPT_PROJECTS = {
+    "names that say so": ({"src/testutils/db.ts": "", "src/testHelpers.js": "", "__fixtures__/a.js": ""}, 3),
+    "a file for setting up": ({"jest.setup.js": "", "src/setupTests.ts": ""}, 2),
+    "an application that only tests import": ({"shop.js": "", "test_it.js": "require('./shop')"}, 0),
+    "a helper behind an index": ({"helpers/db.ts": "", "helpers/index.ts": "export * from './db.js'"}, 2),
+    "a test framework": ({"tables.ts": "import { expect } from '@jest/globals'"}, 1),
+    "the application imports it": ({"src/utils/index.js": "", "src/a/main.js": "require('../utils')"}, 0),
+    "it does so by an alias": ({"src/utils/db.ts": "", "src/main.ts": 'import { a } from "@/utils/db"'}, 0),
+    "it does so late": ({"seed.mjs": "", "main.mjs": "await import('./seed.mjs')"}, 0),
+    "an entry point": ({"support/tickets.js": "exports.handler = async () => {}"}, 0),
+    "a comment": ({"tables.js": "// trizone: test code"}, 1),
+}
+
+
+@pytest.mark.parametrize(
+    ("language", "files", "count"),
+    [pytest.param(PYTHON, *each, id=f"Python: {name}") for name, each in PYTHON_PROJECTS.items()]
+    + [pytest.param(JAVASCRIPT, *each, id=f"JavaScript: {name}") for name, each in JAVASCRIPT_PROJECTS.items()],
+)
+def test_exactly_the_first_files_are_helpers(tmp_path, language, files, count):
+    for name, text in files.items():
+        (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
+        (tmp_path / name).write_text(text)
+    modules = HelperModules(tmp_path, language, lambda file: file.startswith("test_"))
+    assert set(modules.helpers()) == set(list(files)[:count])

@@ -1,0 +1,181 @@
+"""Finds the helpers of tests that lie among the application's files, in Python and in JavaScript.
+
+Their requests get no faults. In a test suite, the application's entry points are often imported only by tests too, so
+that alone does not make a helper. A module is one if any of these holds:
+
+- It has the comment "trizone: test code".
+- Its name or folder says so, as `testutils` does.
+- Only test code imports it, no test is named after it, and it is no entry point. It must also import a test framework,
+  or have a name or folder such as `helpers` or `factories`.
+
+The comment "trizone: application code" overrides the last two.
+"""
+
+from __future__ import annotations
+
+import ast
+import os
+import re
+import warnings
+from collections.abc import Callable, Iterator
+from contextlib import suppress
+from functools import cache, cached_property
+from io import FileIO  # a running test may have replaced `open`
+from itertools import islice
+from pathlib import Path, PurePath
+from typing import Final, NamedTuple
+
+from trizone.cluster.runtime.text_decoding import read_limited
+from trizone.testing.check.sources import FOLDERS_MAX
+
+_COMMENT: Final = re.compile(r"^\s*(?:#|//|/\*)\s*trizone:\s*(test|application) code\b", re.MULTILINE)
+_HELPER_NAME: Final = re.compile(
+    r"(?:^|-)(?:test|tests|testing|spec|e2e)-?(?:util|utilities|helper|support|kit|lib|tool|fixture|setup|harness)s?(?:-|$)"
+    r"|^(?:jest|vitest|mocha)-(?:global-?)?(?:setup|teardown)$|^setup-?tests?$"
+)
+"""Matches the words of a name, joined by hyphens."""
+_HELPER_FOLDERS: Final = frozenset(("__fixtures__", "__helpers__", "__utils__", "__test__"))
+_SUGGESTIVE_NAME: Final = re.compile(
+    r"(?:^|-)(?:(?:helper|util|fixture|seed|seeder|mock|fake|stub|testdata)s?"
+    r"|factory|factories|utilities|support|seeding|harness|setup|teardown|cleanup|testing|e2e)(?:-|$)"
+)
+_TEST_WORDS: Final = frozenset(("test", "tests", "spec"))
+_ENTRY_POINT: Final = re.compile(r"\b(?:lambda_|lambda)?handler\b\s*[(=:,}]|__main__|require\.main|^#!", re.IGNORECASE)
+_FRAMEWORKS: Final = frozenset(
+    (
+        *("pytest", "pytest_asyncio", "unittest", "moto", "hypothesis"),
+        *("vitest", "@jest", "node:test", "mocha", "chai", "sinon", "aws-sdk-client-mock"),
+    )
+)
+_SPECIFIER: Final = re.compile(r"""\b(?:from|import|require)\s*\(?\s*["']([^"'\n]+)["']""")
+_NO_SOURCES: Final = frozenset(("node_modules", "site-packages", "__pycache__"))
+_PACKAGE_FILES: Final = ("index", "__init__")
+_JAVASCRIPT_SUFFIXES: Final = (".js", ".cjs", ".mjs", ".jsx", ".ts", ".cts", ".mts", ".tsx")
+
+
+class _Import(NamedTuple):
+    """A module's path. Unless it `is_from_root`, its beginning is unknown, as with an alias or a search path."""
+
+    parts: tuple[str, ...]
+    is_from_root: bool = False
+
+    def may_name(self, module: tuple[str, ...]) -> bool:
+        """Return whether this may be the module with these parts."""
+        return module == self.parts or (not self.is_from_root and module[-len(self.parts) :] == self.parts)
+
+
+class Language(NamedTuple):
+    """The suffixes of a language's files, and a function that gives a file's imports from its path and text."""
+
+    suffixes: tuple[str, ...]
+    imports: Callable[[str, str], Iterator[_Import]]
+
+
+class HelperModules:
+    """The files of one language below `root`, by their relative paths. `is_test` knows the tests themselves."""
+
+    def __init__(self, root: Path, language: Language, is_test: Callable[[str], bool]) -> None:
+        self._root = root
+        self._language = language
+        self._is_test = is_test
+        self._text = cache(self._read)
+        self._imports = cache(lambda file: list(language.imports(file, self._text(file))))
+
+    def is_helper(self, file: str) -> bool:
+        """Return whether a file that is no test belongs to the tests all the same."""
+        return self._is_helper(file, {file})
+
+    def helpers(self) -> list[str]:
+        """Return all such files."""
+        return [each for each in self._files if not self._is_test(each) and self.is_helper(each)]
+
+    def _is_helper(self, file: str, seen: set[str]) -> bool:
+        """Decide for one file. The importers in `seen` are being decided too, and so are not asked again."""
+        if comment := _COMMENT.search(self._text(file)):
+            return comment[1] == "test"
+        module = _module_of(file)
+        names = ["-".join(_words(each)) for each in module]
+        if _HELPER_FOLDERS.intersection(module) or any(map(_HELPER_NAME.search, names)):
+            return True
+        is_suggested = any(map(_SUGGESTIVE_NAME.search, names)) or self._imports_a_framework(file)
+        if not is_suggested or _ENTRY_POINT.search(self._text(file)) or _words(module[-1]) in self._tested_names:
+            return False
+        for importer in self._importers(module):
+            if importer not in seen and not self._is_test(importer):
+                seen.add(importer)
+                if not self._is_helper(importer, seen):
+                    return False
+        return True
+
+    def _imports_a_framework(self, file: str) -> bool:
+        if not any(each in self._text(file) for each in _FRAMEWORKS):
+            return False  # this spares the parsing
+        return any(not each.is_from_root and each.parts[0] in _FRAMEWORKS for each in self._imports(file))
+
+    def _importers(self, module: tuple[str, ...]) -> Iterator[str]:
+        mentioning = (each for each in self._files if module[-1] in self._text(each))
+        return (each for each in mentioning if any(named.may_name(module) for named in self._imports(each)))
+
+    @cached_property
+    def _tested_names(self) -> set[tuple[str, ...]]:
+        """The words in the names of test files, without those such as "test"."""
+        names = (_words(PurePath(each).stem) for each in self._files if self._is_test(each))
+        tests = (each for each in names if _TEST_WORDS.intersection(each))
+        return {tuple(word for word in each if word not in _TEST_WORDS) for each in tests}
+
+    @cached_property
+    def _files(self) -> list[str]:
+        files: list[str] = []
+        for folder, subfolders, names in islice(os.walk(self._root), FOLDERS_MAX):
+            subfolders[:] = [each for each in subfolders if each not in _NO_SOURCES and not each.startswith(".")]
+            relative = Path(folder).relative_to(self._root)
+            files += [str(relative / name) for name in names if name.endswith(self._language.suffixes)]
+        return files
+
+    def _read(self, file: str) -> str:
+        with suppress(OSError, ValueError), FileIO(self._root / file) as source:
+            return read_limited(source).decode(errors="replace")
+        return ""
+
+
+def _words(name: str) -> tuple[str, ...]:
+    """Split a name in any of the usual styles into its words, in lower case."""
+    return tuple(re.findall(r"[^\W_]+", re.sub(r"(?<=[a-z])(?=[A-Z])", "-", name).lower()))
+
+
+def _module_of(path: str) -> tuple[str, ...]:
+    """Return the parts of the path by which a file is imported."""
+    file = PurePath(path)
+    parts = (file.with_suffix("") if file.suffix in (".py", *_JAVASCRIPT_SUFFIXES) else file).parts
+    return parts[:-1] if len(parts) > 1 and parts[-1] in _PACKAGE_FILES else parts
+
+
+def _python_imports(file: str, text: str) -> Iterator[_Import]:
+    """Yield each module that an import statement may load, including its packages."""
+    try:
+        with warnings.catch_warnings():
+            warnings.simplefilter("ignore")  # such as those about escapes in strings
+            tree = ast.parse(text)
+    except (SyntaxError, ValueError, RecursionError):
+        return
+    for node in ast.walk(tree):
+        if isinstance(node, ast.Import | ast.ImportFrom):
+            level = getattr(node, "level", 0)
+            base = PurePath(file).parts[:-level] if level else ()
+            for each in node.names:
+                dotted = ".".join(filter(None, (getattr(node, "module", None), each.name))).split(".")
+                yield from (_Import((*base, *dotted[: end + 1]), level > 0) for end in range(len(dotted)))
+
+
+def _javascript_imports(file: str, text: str) -> Iterator[_Import]:
+    """Yield what a file imports or requires. The first part of "@/db" or "@app/db" may be an alias of any folder."""
+    for specifier in _SPECIFIER.findall(text):
+        if specifier.startswith("."):
+            yield _Import(_module_of(os.path.normpath(os.path.join(os.path.dirname(file), specifier))), True)
+        elif parts := _module_of(specifier):
+            yield _Import(parts)
+            yield _Import(parts[1:] or (parts[0].lstrip("@~#$"),))
+
+
+PYTHON: Final = Language((".py",), _python_imports)
+JAVASCRIPT: Final = Language(_JAVASCRIPT_SUFFIXES, _javascript_imports)
