@@ -33,10 +33,9 @@ from trizone.testing.check.search import Plan, Runner
 from trizone.testing.check.session import CheckSession
 from trizone.testing.server.front import Front
 from trizone.testing.server.options import ServerOptions
-from trizone.testing.server.program import invalid_lines, report_end
+from trizone.testing.server.program import invalid_lines, program_environment, report_end
 from trizone.testing.server.server import running_server
 from trizone.testing.server.user_command import start_program
-from trizone.toolkit.local.aws_environment import dummy_environment
 from trizone.toolkit.local.temporary import temporary_folder
 from trizone.toolkit.terminal.progress import warn
 
@@ -92,7 +91,7 @@ async def check_program(
     has_failed = False
     async with running_server(up, options, stop) as (front, started):
         with temporary_folder() as folder:
-            environment = dummy_environment(os.environ, started.endpoint, options.region)
+            environment = program_environment(command, folder, started.endpoint, options.region)
             program = _Program(command, environment, front, stop, folder, session.options.root)
             refused: list[str] = []
             with suppress(_InterruptedError):
@@ -106,6 +105,7 @@ async def check_program(
                 for test, run in runs.items():
                     session.search.learn(test, run, is_comparable=True)
                 await asyncio.to_thread(session.run, Runner(rerun, len(runs), TRIALS, REPEATS), _print_progress)
+                await program.last_run()
             lines, has_failed = session.finish(repeat)
             print("", *refused, *program.warnings, *lines, sep="\n", flush=True)
     if signals:
@@ -139,25 +139,36 @@ class _Program:
         front.pass_on = self._monitor.handle
         self._usual_s: float | None = None  # the duration of the first run
         self._has_passed = False  # in the first run
-        self.warnings: list[str] = []
+        self._needs_last_run = False  # whether the latest run was disturbed, or has skipped tests
+        self._warnings: list[str] = []
+
+    @property
+    def warnings(self) -> list[str]:
+        """The lines about what the check could not see, or could not undo."""
+        return [*self._warnings, *self._hook.journal.warnings.values()]
 
     async def first_run(self) -> tuple[int, dict[str, RecordedRun]]:
         """Return the exit code and each test's run. The output goes to the user. Raises _InterruptedError."""
         code, whole, events = await self._run({}, None)
+        self._hook.journal.keep_first_run()
         self._usual_s = whole.seconds
         self._has_passed = code == 0
-        self.warnings = unknown_caller_lines(whole.exchanges)
+        self._warnings = unknown_caller_lines(whole.exchanges)
         runs = _by_test(whole, events)
         if not runs:
             return code, {WHOLE: whole}
-        self.warnings += outside_test_lines(whole.exchanges, runs)
+        self._warnings += outside_test_lines(whole.exchanges, runs)
         return code, runs
 
     async def rerun(self, plan: Plan) -> dict[str, RecordedRun]:
         """Reset the tables, run the command with the plan's trials, and return the runs. Raises _InterruptedError."""
+        self._needs_last_run = plan != {WHOLE: None}
         await self._front.tenants.reset("", self._front.tenants.options.prepare)
         with open(self._folder / "output", "w+b") as output:  # noqa: ASYNC230 (nothing else waits meanwhile)
-            _, whole, events = await self._run(plan, output)
+            try:
+                _, whole, events = await self._run(plan, output)
+            finally:
+                self._hook.journal.undo()
             size = output.seek(0, os.SEEK_END)
             output.seek(max(0, size - OUTPUT_BYTES))
             whole.output = output.read().decode(errors="replace")
@@ -173,6 +184,12 @@ class _Program:
                 runs[test] = replace(whole, exchanges=exchanges, outcome=outcome)
         # The session needs at least one result to make progress.
         return runs or {test: RecordedRun([], "failed") for test in plan}
+
+    async def last_run(self) -> None:
+        """Run all tests undisturbed, to repair the files that the hook cannot see. Raises _InterruptedError."""
+        if self._needs_last_run:
+            warn("Trizone runs the command a last time, without faults.")
+            await self.rerun({WHOLE: None})
 
     async def _run(self, plan: Plan, output: IO[bytes] | None) -> tuple[int, RecordedRun, list[HookEvent]]:
         """Run the command, in which the hook skips the tests that the plan does not need. Raises _InterruptedError."""

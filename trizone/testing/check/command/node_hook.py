@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import json
 import os
+import re
 import shlex
 import shutil
 from collections.abc import Container, Mapping, Sequence
@@ -11,9 +13,10 @@ from pathlib import Path
 from typing import Final, Literal
 
 import msgspec
-import orjson
 
+from trizone.testing.check.helper_modules import JAVASCRIPT, HelperModules
 from trizone.testing.check.model import Exchange
+from trizone.testing.check.write_journal import UNGUARDED_FOLDERS, WriteJournal, project_folders
 from trizone.toolkit.local.aws_environment import (
     DUMMY_KEY,
     ENDPOINT_VARIABLES,
@@ -25,6 +28,10 @@ from trizone.toolkit.local.aws_environment import (
 from trizone.toolkit.terminal.text import printable
 
 _SOURCES: Final = Path(__file__).with_name("hook")
+_TEST_CODE: Final = re.compile(
+    r"(^|/)(tests?|testing|spec|__tests__|__mocks__)/|[.\-_](test|spec)\.\w+$|(^|/)test(-[^/]*)?\.\w+$"
+)
+"""Matches the relative paths of tests. The hook uses it too, so it must mean the same in JavaScript."""
 _NO_DAEMON: Final = {"NX_DAEMON": "false"}
 """A daemon would outlive the hook's files, and still have them in its NODE_OPTIONS."""
 _NO_TASK_CACHE: Final = {"TURBO_FORCE": "false", "TURBO_CACHE": "local:,remote:", "NX_SKIP_NX_CACHE": "true"}
@@ -51,12 +58,15 @@ class HookEvent(msgspec.Struct):
 class NodeHook:
     """A copy of the hook in `folder`. A command with `environment` loads it. Sites are relative to `root`.
 
-    The copy finds its settings beside it, so it works wherever either NODE_OPTIONS or PATH arrives.
+    The copy finds its settings beside it, so it works wherever either NODE_OPTIONS or PATH arrives. It notes in
+    `journal` which of the project's files it changes.
     """
 
     def __init__(self, folder: Path, root: Path, inherited: Mapping[str, str]) -> None:
         self._folder = folder
         self._root = root
+        self.journal = WriteJournal(folder / "journal", project_folders(root))
+        self._helpers = HelperModules(root, JAVASCRIPT, lambda file: bool(_TEST_CODE.search(file))).helpers()
         self._events = folder / "events"
         self._shims = folder / "bin"
         self._shims.mkdir(parents=True)
@@ -73,9 +83,18 @@ class NodeHook:
     def begin(self, planned: Sequence[str] | None, *, is_rerun: bool, hides_failures: bool) -> None:
         """Prepare a run of the `planned` tests, or of all. With `hides_failures`, Jest and Vitest end with code 0."""
         self._events.write_bytes(b"")
+        self.journal.begin()
         settings = {
             "root": str(self._root),
             "events": str(self._events),
+            "journal": {
+                "notes": str(self.journal.notes),
+                "guarded": self.journal.guarded,
+                "unguarded": self.journal.unguarded,
+                "unguardedNames": sorted(UNGUARDED_FOLDERS),
+            },
+            "testCode": _TEST_CODE.pattern,
+            "helpers": self._helpers,
             "planned": planned,
             "isRerun": is_rerun,
             "hidesFailures": hides_failures,
@@ -83,7 +102,7 @@ class NodeHook:
             "shims": str(self._shims),
             "variables": {name: self.environment[name] for name in _RESTORED},
         }
-        (self._folder / "settings.json").write_bytes(orjson.dumps(settings))
+        (self._folder / "settings.json").write_text(json.dumps(settings))  # orjson refuses paths that are not UTF-8
 
     def events(self) -> list[HookEvent]:
         """Return the events since `begin`."""

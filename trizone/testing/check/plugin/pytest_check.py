@@ -12,10 +12,12 @@ from __future__ import annotations
 import os
 import re
 import shlex
-from collections.abc import Generator, Iterator, Sequence
-from contextlib import ExitStack, contextmanager, nullcontext
+from collections.abc import Generator, Sequence
+from contextlib import ExitStack, nullcontext
 from dataclasses import asdict
+from functools import partial
 from pathlib import Path
+from tempfile import TemporaryDirectory
 from typing import Any, Final
 
 import pytest
@@ -23,12 +25,15 @@ from _pytest.runner import runtestprotocol
 
 from trizone.testing.check.model import RecordedRun, Trial, exchange_from
 from trizone.testing.check.plugin.call_sites import CallSites
+from trizone.testing.check.plugin.file_guard import FileGuard
 from trizone.testing.check.plugin.origins import Origins
+from trizone.testing.check.plugin.other_plugins import hiding_one_rerun, hiding_reruns, result_folders
 from trizone.testing.check.plugin.results import failure_cause
 from trizone.testing.check.plugin.watchdog import Watchdog, interrupting_on_termination
 from trizone.testing.check.report import selector
 from trizone.testing.check.search import Plan, Runner
 from trizone.testing.check.session import CheckOptions, CheckSession
+from trizone.testing.check.write_journal import WriteJournal, project_folders
 from trizone.testing.redirect.run import SuiteRun
 from trizone.toolkit.terminal.text import counted
 
@@ -41,12 +46,11 @@ DOTS_PER_LINE: Final = 60
 SLIPS: Final = (KeyError, IndexError, TypeError, AttributeError, StopIteration, UnboundLocalError, ZeroDivisionError)
 """The exceptions that code seldom raises on purpose."""
 NO_SITES: Final = (
-    "Warning: the application made no request that could be checked. Requests of tests, of fixtures and of code in "
-    "folders named test or tests are never disturbed."
+    "Warning: the application made no request that could be checked. Requests of tests, of their fixtures and helpers, "
+    "and of code in folders named test or tests are never disturbed."
 )
 ENDED_EARLY: Final = "Nothing was checked, because the first run of the tests has ended early."
 _PYTEST_SECTION: Final = re.compile(rb"^\[(?:tool[.:])?pytest\b", re.MULTILINE)
-_SILENCED: Final = ("pytest_runtest_logreport", "pytest_exception_interact")
 
 
 def register_check(
@@ -110,6 +114,8 @@ class CheckPlugin:
         self._error: BaseException | None = None  # the current test's first
         self._usual_s: float | None = None  # during a rerun: the duration of the test's first run
         self._slowest_fixtures_s = 0.0
+        self._disturbed: set[str] = set()  # the tests whose latest run was a trial
+        self._warnings: list[str] = []
         self._lines: list[str] = []
 
     @pytest.hookimpl(tryfirst=True)
@@ -136,13 +142,13 @@ class CheckPlugin:
         if not self._session.options.only:
             session.config.option.tbstyle = "native"  # nobody sees the tracebacks, and pytest's own take long
         try:
-            with interrupting_on_termination(), _silenced(session.config, self._reports):
-                runner = Runner(self._rerun, at_once=1, trials=TRIALS, repeats=REPEATS)
-                self._session.run(runner, _ProgressLine(session.config))
+            with interrupting_on_termination(), hiding_reruns(session.config, self._reports):
+                self._search(session.config)
         except KeyboardInterrupt as interruption:
             outcome.force_exception(interruption)
         session.config.option.tbstyle = traceback_style
         self._lines, has_failed = self._session.finish(self._command)
+        self._lines += self._warnings
         if not self._session.search.sites:
             self._lines.append(NO_SITES)
         if has_failed:
@@ -214,17 +220,36 @@ class CheckPlugin:
         """Return a context manager that limits the time of a rerun, and does nothing in the first run."""
         return ExitStack() if self._usual_s is None else self._watchdog.limiting(max(self._usual_s, at_least_s))
 
-    def _rerun(self, plan: Plan) -> dict[str, RecordedRun]:
+    def _search(self, config: pytest.Config) -> None:
+        """Run the trials. Each disturbed test then runs once more, to repair the side effects that cannot be undone."""
+        project = (*project_folders(self._session.options.root), config.rootpath, *result_folders(config))
+        temporary = [config.invocation_params.dir / config.option.basetemp] if config.option.basetemp else []
+        with TemporaryDirectory(prefix="trizone-check-") as folder:
+            journal = WriteJournal(Path(folder), project, temporary)
+            rerun = partial(self._rerun, FileGuard(journal))
+            try:
+                self._session.run(Runner(rerun, at_once=1, trials=TRIALS, repeats=REPEATS), _ProgressLine(config))
+                for test in [each for each in self._items if each in self._disturbed]:
+                    rerun({test: None})
+            finally:
+                self._warnings += journal.warnings.values()
+
+    def _rerun(self, guard: FileGuard, plan: Plan) -> dict[str, RecordedRun]:
         """Run the plan's only test again, on fresh tables."""
         ((test, trial),) = plan.items()
+        if trial is None:
+            self._disturbed.discard(test)
+        else:
+            self._disturbed.add(test)
         item, self._usual_s = self._items[test]
         self._run.tables.reset("check")
         self._begin(trial, is_rerun=True, reads_effects=trial is not None and trial.kind == "race")
         # pytest 8.2.2 sets a TestCase's cached instance to None, and makes another only if the attribute is missing.
         if vars(item).get("_instance", item) is None:
             delattr(item, "_instance")
-        runtestprotocol(item, nextitem=None)
-        return {test: self._end()}
+        with guard.undoing(), hiding_one_rerun(item):
+            runtestprotocol(item, nextitem=None)
+            return {test: self._end()}
 
     def _begin(self, trial: Trial | None, *, is_rerun: bool, reads_effects: bool) -> None:
         self._reports.clear()
@@ -273,24 +298,6 @@ class CheckPlugin:
         # `outside` is set if the project has not installed Trizone, so that plain pytest would lack the plugin.
         launcher = ("trizone", "run", "--pytest", "--") if self._run.process.outside else ()
         return shlex.join((*launcher, "pytest", "--trizone-check", f"--trizone-only={selector(trial)}", *tests))
-
-
-@contextmanager
-def _silenced(config: pytest.Config, reports: list[pytest.TestReport]) -> Iterator[None]:
-    """Keep the reports of reruns from all plugins, and add them to `reports`. Subtests report on their own."""
-    manager: Any = config.pluginmanager
-    original = manager._inner_hookexec
-
-    def execute(name: str, implementations: Any, arguments: dict[str, Any], is_first_only: bool) -> Any:
-        if name == "pytest_runtest_logreport":
-            reports.append(arguments["report"])
-        return [] if name in _SILENCED else original(name, implementations, arguments, is_first_only)
-
-    manager._inner_hookexec = execute
-    try:
-        yield
-    finally:
-        manager._inner_hookexec = original
 
 
 class _ProgressLine:

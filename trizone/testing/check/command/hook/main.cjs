@@ -9,6 +9,7 @@ const { labelRequests, patchClients } = require("./requests.cjs");
 const { protectJestSnapshots, protectVitestSnapshots } = require("./snapshots.cjs");
 const { adaptToTaskRunners } = require("./task_runners.cjs");
 const { patchJest } = require("./tests.cjs");
+const { noteWrites } = require("./writes.cjs");
 
 const SDK = /@aws-sdk[/+](client|lib)-dynamodb($|.*\/dist-cjs\/index\.js$)/;
 const JEST_RUNTIME = /(^|\/)jest-runtime($|\/build\/index\.js$)/;
@@ -31,4 +32,5 @@ adaptToTaskRunners();
 protectVitestSnapshots();
 keepHookInChildren();
 labelRequests();
+noteWrites();
 Module.syncBuiltinESMExports();

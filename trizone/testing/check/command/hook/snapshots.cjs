@@ -1,5 +1,5 @@
-// Keeps a rerun from updating the project's snapshot files. With `jest -u` it would store the results of a fault, and
-// delete the snapshots of the tests that it skips.
+// Makes a rerun compare its snapshots with those of the first run. With `jest -u` it would store the results of a fault
+// instead, and no test would fail by that fault.
 "use strict";
 const { settings } = require("./channel.cjs");
 

@@ -1,0 +1,203 @@
+"""A check leaves the project's files as its first run has written them, and as the user has edited them."""
+
+import json
+import os
+import subprocess
+import sys
+
+import pytest
+
+from tests.support.checked.running import check
+from tests.support.handlers import needs_node
+from tests.support.sources import ROOT
+from trizone.testing.check.command.node_hook import NodeHook
+from trizone.toolkit.local.aws_environment import dummy_environment
+
+pytestmark = pytest.mark.timeout(600)
+
+WRITING_TESTS = """
+import subprocess, pathlib, pages, races
+from shop_tests import NAMES, empty, filled, stored
+
+LOG = open("open.log", "w")
+
+def test_adding(filled, record_testsuite_property):
+    races.add_atomically({"name": "a"})
+    total = str(stored("n")[0])
+    pathlib.Path("golden.txt").write_text(total)
+    with open("appended.log", "a") as log:
+        log.write(total)
+    LOG.write(total)
+    record_testsuite_property("total", total)
+    subprocess.run(["sh", "-c", f"echo {total} > by_a_child.txt; echo edit >> by_the_user.txt"])
+    assert total == "1"
+
+def test_listing(filled):
+    assert pages.list_one_page() == NAMES
+"""
+REPORTING_PLUGIN = """
+import pathlib
+calls = []
+
+def pytest_runtest_makereport(call):
+    calls.append(call.when)
+
+def pytest_sessionfinish():
+    pathlib.Path("results.txt").write_text(str(calls.count("call")))
+"""
+
+
+@pytest.mark.extended
+def test_reruns_leave_no_results_and_a_partial_run_keeps_the_baseline(tmp_path):
+    (tmp_path / "test_it.py").write_text(WRITING_TESTS)
+    (tmp_path / "conftest.py").write_text(REPORTING_PLUGIN)
+    first = check(tmp_path, "test_it.py", "--junitxml=junit.xml")
+    assert {kind for _, _, kind in first.findings()} == {"lost-reply", "short-page"}, first.output
+    for name in ("golden.txt", "appended.log", "open.log", "by_a_child.txt"):
+        assert (name, (tmp_path / name).read_text().strip()) == (name, "1")
+    assert (tmp_path / "by_the_user.txt").read_text().count("edit") > 2
+    assert (tmp_path / "results.txt").read_text() == "2"
+    assert (tmp_path / "junit.xml").read_text().count("<property ") == 1
+
+    (tmp_path / "report.json").rename(known := tmp_path / "known.json")
+    renewing = ("--trizone-baseline=known.json", "--trizone-report=known.json")
+    partial = check(tmp_path, "test_it.py", "-k", "listing", *renewing, project=None)
+    accepted = {(each["file"], each["line"], each["kind"]) for each in json.loads(known.read_text())["accepted"]}
+    assert (partial.code, accepted) == (0, first.findings()), partial.output
+
+
+WRITING_PROGRAM = """
+import pathlib
+from shop import client, key, table
+from shop_tests import NAMES, create_table
+
+create_table(client)
+for name in NAMES:
+    table.put_item(Item=key(name))
+page = table.scan()
+pathlib.Path("golden.txt").write_text(str(page["Count"]))
+while "LastEvaluatedKey" in page:
+    page = table.scan(ExclusiveStartKey=page["LastEvaluatedKey"])
+"""
+
+
+@pytest.mark.slow
+def test_a_command_without_a_hook_ends_with_an_undisturbed_run(tmp_path):
+    (tmp_path / "program.py").write_text(WRITING_PROGRAM)
+    options = ("--only=short-page", "--", sys.executable, "program.py")
+    checked = check(tmp_path, *options, command=("trizone", "run", "--check"))
+    assert "checked 1 call site" in checked.output
+    assert (tmp_path / "golden.txt").read_text() == "4", checked.output
+
+
+def files_in(folder):
+    """Everything below the folder, with each file's content and mode, and each link's target."""
+
+    def state(path):
+        if path.is_symlink():
+            return os.readlink(path)
+        return path.is_dir() or (path.read_text(), path.stat().st_mode)
+
+    return {str(each.relative_to(folder)): state(each) for each in folder.rglob("*")}
+
+
+@pytest.fixture
+def project(tmp_path):
+    folder = tmp_path / "project"
+    for name in ("written", "appended", "removed", "replaced", "linked", "edited", "old/deep/file", "moved/file"):
+        (folder / name).parent.mkdir(parents=True, exist_ok=True)
+        (folder / name).write_text(name)
+    (folder / "old/empty").mkdir()
+    (folder / "removed").chmod(0o755)
+    (folder / "link").symlink_to("linked")
+    return folder
+
+
+PYTHON_CHANGES = """
+import os, shutil, subprocess, sys
+from pathlib import Path
+from trizone.testing.check.plugin.file_guard import FileGuard
+from trizone.testing.check.write_journal import WriteJournal
+
+with FileGuard(WriteJournal(Path(sys.argv[1]), [Path.cwd()])).undoing():
+    for text in "12":
+        Path("written").write_text(text)
+    open("appended", "a").write("more")
+    Path("link").write_text("through the link")
+    os.remove("link")
+    os.remove("removed")
+    os.makedirs("new/deep")
+    shutil.copy("written", "new/deep/file")
+    os.close(os.open("new/temporary", os.O_CREAT | os.O_WRONLY))
+    os.replace("new/temporary", "replaced")
+    os.symlink("written", "new/link")
+    shutil.rmtree("old")
+    os.rename("moved", "elsewhere")
+    subprocess.run(["sh", "-c", "echo by the user > edited; echo > unseen"])
+    os.remove("unseen")
+    assert not Path("old").exists()
+"""
+NODE_CHANGES = """
+import fs, { writeFileSync } from "node:fs";
+import { appendFile, rm } from "node:fs/promises";
+import { execSync } from "node:child_process";
+import { once } from "node:events";
+
+for (const text of "12") writeFileSync("written", text);
+await appendFile(new URL(`file://${process.cwd()}/appended`), "more");
+await once(fs.createWriteStream("link").end("through the link"), "close");
+fs.unlinkSync("link");
+await new Promise((resolve) => fs.unlink("removed", resolve));
+fs.mkdirSync("new/deep", { recursive: true });
+fs.copyFileSync("written", "new/deep/file");
+fs.closeSync(fs.openSync("new/temporary", fs.constants.O_CREAT | fs.constants.O_WRONLY));
+fs.renameSync("new/temporary", "replaced");
+fs.symlinkSync("written", "new/link");
+fs.cpSync("old", "copied", { recursive: true });
+await rm("old", { recursive: true });
+fs.renameSync("moved", "elsewhere");
+execSync("echo by the user > edited");
+"""
+
+
+def with_the_users_edit(files):
+    return files | {"edited": ("by the user\n", files["edited"][1])}
+
+
+def test_every_change_by_python_is_undone_but_not_that_of_another_process(tmp_path, project):
+    expected = with_the_users_edit(files_in(project))
+    command = [sys.executable, "-c", PYTHON_CHANGES, tmp_path / "journal"]
+    subprocess.run(command, cwd=project, env={**os.environ, "PYTHONPATH": str(ROOT)}, check=True)
+    assert files_in(project) == expected
+
+
+def hook_for(project):
+    environment = dummy_environment({"PATH": os.environ["PATH"]}, "http://127.0.0.1:1", "us-east-1")
+    return NodeHook(project.with_name("hook"), project, environment)
+
+
+def run_with(hook, project, *command, **variables):
+    hook.begin(None, is_rerun=True, hides_failures=False)
+    subprocess.run(command, cwd=project, env=hook.environment | variables, check=True)
+
+
+@needs_node
+def test_every_change_by_node_is_undone_but_not_that_of_another_process(project):
+    expected = with_the_users_edit(files_in(project))
+    hook = hook_for(project)
+    run_with(hook, project, "node", "--input-type=module", "-e", NODE_CHANGES, NODE_V8_COVERAGE="coverage")
+    assert list((project / "coverage").iterdir())
+    hook.journal.undo()
+    assert files_in(project) == expected
+
+
+@needs_node
+def test_the_first_runs_results_return_after_a_script_has_removed_them(project):
+    script = """rm -rf out; mkdir out; node -e 'fs.writeFileSync("out/result", `${process.pid}`)'"""
+    hook = hook_for(project)
+    run_with(hook, project, "sh", "-c", script)
+    hook.journal.keep_first_run()
+    expected = files_in(project)
+    run_with(hook, project, "sh", "-c", script)
+    hook.journal.undo()
+    assert files_in(project) == expected

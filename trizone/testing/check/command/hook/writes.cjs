@@ -1,0 +1,159 @@
+// Notes the state of each of the project's paths just before this process first changes it, so that write_journal.py can
+// undo a rerun's snapshots, coverage and reports. That file explains the notes, and makes the same ones for Python.
+"use strict";
+const { createHash } = require("node:crypto");
+const fs = require("node:fs");
+const path = require("node:path");
+const { fileURLToPath } = require("node:url");
+const { threadId } = require("node:worker_threads");
+const { settings, stringify } = require("./channel.cjs");
+
+const { notes, guarded, unguarded, unguardedNames } = settings.journal;
+const real = { ...fs, realpathSync: fs.realpathSync.native }; // a test may replace them
+const CHANGING = fs.constants.O_WRONLY | fs.constants.O_RDWR | fs.constants.O_CREAT | fs.constants.O_TRUNC;
+
+function guards(file) {
+  if (file === "/" || unguarded.some((folder) => `${file}/`.startsWith(folder))) return false;
+  const isInside = (top) => !file.slice(top.length).split("/").some((name) => unguardedNames.includes(name));
+  return guarded.some((top) => file.startsWith(top) && isInside(top));
+}
+
+function absolute(given) {
+  if (typeof given === "string" || Buffer.isBuffer(given)) return path.resolve(String(given));
+  return fileURLToPath(given); // this throws for a descriptor, whose file was noted when it was opened
+}
+
+/** Returns the path without links, as far as it exists. */
+function resolved(file) {
+  return real.existsSync(file) ? real.realpathSync(file) : entry(file);
+}
+
+/** Returns the path of a folder's entry, without following that entry if it is a link. */
+function entry(file) {
+  return path.join(resolved(path.dirname(file)), path.basename(file));
+}
+
+function statusOf(file) {
+  return real.lstatSync(file, { throwIfNoEntry: false });
+}
+
+function* tree(file) {
+  yield file;
+  if (!statusOf(file)?.isDirectory()) return;
+  for (const name of real.readdirSync(file)) yield* tree(path.join(file, name));
+}
+
+function noteFile(file) {
+  return path.join(notes, `${createHash("sha256").update(file).digest("hex")}.json`);
+}
+
+function save(note) {
+  let descriptor;
+  try {
+    descriptor = real.openSync(noteFile(note.path), "wx");
+  } catch {
+    return; // another process has been faster
+  }
+  real.writeSync(descriptor, stringify(note));
+  real.closeSync(descriptor);
+}
+
+/** Notes a path and its folders. What an unseen process has made during this run may be removed for good. */
+function note(file, { isWritten }) {
+  if (!guards(file) || real.existsSync(noteFile(file))) return;
+  note(path.dirname(file), { isWritten: false });
+  const status = statusOf(file);
+  if (!status) return save({ path: file, state: "absent" });
+  if (!isWritten && status.ctimeMs > statusOf(path.join(notes, "begun")).ctimeMs) return;
+  if (status.isSymbolicLink()) return save({ path: file, state: "link", content: real.readlinkSync(file) });
+  if (status.isDirectory()) return save({ path: file, state: "folder" });
+  if (!status.isFile()) return;
+  // The copy comes first, so that no other process can find the note and write meanwhile.
+  const content = `${noteFile(file)}.${process.pid}.${threadId}`;
+  real.copyFileSync(file, content);
+  save({ path: file, state: "file", content, mode: status.mode & 0o7777, modified_s: status.mtimeMs / 1000 });
+}
+
+function beforeWrite(file) {
+  note(resolved(absolute(file)), { isWritten: true });
+}
+
+function beforeOpen(file, flags) {
+  if (typeof flags === "number" ? flags & CHANGING : typeof flags === "string" && /[wa+]/.test(flags)) beforeWrite(file);
+}
+
+function beforeCreation(file) {
+  note(entry(absolute(file)), { isWritten: false });
+}
+
+function beforeRemoval(file) {
+  const top = entry(absolute(file));
+  if (!guards(top)) return;
+  for (const each of tree(top)) note(each, { isWritten: false });
+}
+
+function beforeCopy(source, target) {
+  const [from, to] = [source, target].map((each) => entry(absolute(each)));
+  if (!guards(to)) return;
+  for (const each of tree(from)) note(to + each.slice(from.length), { isWritten: true });
+}
+
+function beforeMove(source, target) {
+  beforeRemoval(source);
+  beforeCopy(source, target);
+}
+
+/** What to note before each function of node:fs, given its arguments. Streams use `open`. */
+const BEFORE = {
+  open: beforeOpen,
+  writeFile: beforeWrite,
+  appendFile: beforeWrite,
+  truncate: beforeWrite,
+  copyFile: (_, target) => beforeWrite(target),
+  mkdir: beforeCreation,
+  link: (_, target) => beforeCreation(target),
+  symlink: (_, target) => beforeCreation(target),
+  unlink: beforeRemoval,
+  rmdir: beforeRemoval,
+  rm: beforeRemoval,
+  cp: beforeCopy,
+  rename: beforeMove,
+};
+
+function attempt(work) {
+  try {
+    work();
+  } catch {
+    // The program's own call must go on, and reports a bad argument itself.
+  }
+}
+
+function precede(owner, name, before) {
+  const original = owner[name];
+  if (!original) return;
+  owner[name] = function (...given) {
+    attempt(() => before(...given));
+    return original.apply(this, given);
+  };
+  Object.defineProperties(owner[name], Object.getOwnPropertyDescriptors(original));
+}
+
+/** Notes the files that V8 itself writes when a process ends, for tools such as c8. */
+function beforeCoverage(folder) {
+  const prefix = resolved(path.resolve(folder, `coverage-${process.pid}-`));
+  if (!guards(prefix)) return;
+  note(path.dirname(prefix), { isWritten: false });
+  save({ path: prefix, state: "prefix" });
+}
+
+/** Makes every function of node:fs that changes a path note it first. */
+function noteWrites() {
+  for (const [name, before] of Object.entries(BEFORE)) {
+    precede(fs, name, before);
+    precede(fs, `${name}Sync`, before);
+    precede(fs.promises, name, before);
+  }
+  if (process.env.NODE_V8_COVERAGE) attempt(() => beforeCoverage(process.env.NODE_V8_COVERAGE));
+}
+
+module.exports = { noteWrites };

@@ -1,0 +1,227 @@
+"""Undoes what a rerun has written into the project, such as snapshots, coverage and reports.
+
+A process of the rerun notes each path's state just before it first changes that path. Only those paths are put back, so
+the user may edit other files during a check. The notes are files, because a rerun can have many processes:
+`command/hook/writes.cjs` makes the same ones for Node.js.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import shutil
+import stat
+import tempfile
+from collections.abc import Iterable, Iterator
+from contextlib import suppress
+from hashlib import sha256
+from io import FileIO  # tests replace `open`
+from pathlib import Path
+from threading import get_ident
+from typing import Final, Literal, NamedTuple
+
+from trizone.toolkit.terminal.text import printable
+
+UNGUARDED_FOLDERS: Final = frozenset((".git", "__pycache__", "node_modules", "site-packages"))
+"""They hold caches and other programs' state, and no results."""
+
+
+class _Note(NamedTuple):
+    """A path's state before its first change. For "prefix", all files whose paths begin with `path` are new."""
+
+    path: str
+    state: Literal["absent", "file", "folder", "link", "prefix"]
+    content: str = ""
+    """The path of a file's copy, or a link's target."""
+    mode: int = 0
+    modified_s: float = 0.0
+
+
+def project_folders(root: Path) -> list[Path]:
+    """Return the folder in which a check runs, and the top of its git repository."""
+    repository = next((each for each in (root, *root.parents) if (each / ".git").exists()), root)
+    return [root, repository]
+
+
+class WriteJournal:
+    """The notes of one run at a time, in `folder`. It guards the `project` folders, except for `temporary` ones."""
+
+    def __init__(self, folder: Path, project: Iterable[Path], temporary: Iterable[Path] = ()) -> None:
+        self._folder = folder
+        self.guarded = tuple(map(_as_prefix, project))
+        others = map(_as_prefix, (folder, Path(tempfile.gettempdir()), Path("/dev"), Path("/proc"), *temporary))
+        self.unguarded = tuple(each for each in others if not any(top.startswith(each) for top in self.guarded))
+        self.warnings: dict[str, str] = {}
+        """By path: why it could not be put back."""
+        self.notes = folder / "latest"
+        self._first_run: list[_Note] = []
+        self._begun_at_ns = 0
+
+    def begin(self) -> None:
+        """Forget the notes of the previous run."""
+        shutil.rmtree(self.notes, ignore_errors=True)
+        self.notes.mkdir(parents=True, exist_ok=True)
+        marker = self.notes / "begun"
+        marker.touch()
+        self._begun_at_ns = marker.stat().st_ctime_ns  # the clock of files is coarse, and tests freeze the others
+
+    def guards(self, path: str) -> bool:
+        """Return whether changes of this absolute path are undone."""
+        if path == os.sep or f"{path}{os.sep}".startswith(self.unguarded):
+            return False
+        inner = (path.removeprefix(top) for top in self.guarded if path.startswith(top))
+        return any(UNGUARDED_FOLDERS.isdisjoint(each.split(os.sep)) for each in inner)
+
+    def before_write(self, path: str) -> None:
+        """Note a file that is about to be opened for writing, through any links."""
+        self._note(os.path.realpath(path), is_written=True)
+
+    def before_creation(self, path: str) -> None:
+        """Note a folder or a link that is about to be made."""
+        self._note(_entry(path), is_written=False)
+
+    def before_removal(self, path: str) -> None:
+        """Note a path that is about to be removed, with all that it contains."""
+        if self.guards(top := _entry(path)):
+            for each in _tree(top):
+                self._note(each, is_written=False)
+
+    def before_move(self, source: str, target: str) -> None:
+        """Note both sides of a rename."""
+        self.before_removal(source)
+        source = _entry(source)
+        if self.guards(target := _entry(target)):
+            for each in _tree(source):
+                self._note(target + each.removeprefix(source), is_written=True)
+
+    def keep_first_run(self) -> None:
+        """Copy what the latest run has left. A later one may remove that unseen, as with `rm -rf` in a script."""
+        copies = self._folder / "first"
+        copies.mkdir()
+        for number, note in enumerate(self._read()):
+            for index, path in enumerate(_paths_of(note)):
+                with suppress(OSError):
+                    self._first_run += filter(None, [_state_of(path, copies / f"{number}.{index}")])
+
+    def undo(self) -> None:
+        """Put back what the run has changed. A new folder stays if somebody else has put a file into it."""
+        notes = self._read()
+        new = (path for each in notes if each.state in ("absent", "prefix") for path in _paths_of(each))
+        for path in sorted(new, reverse=True):
+            with suppress(OSError):
+                _remove(path)
+        for note in notes:
+            self._restore(note)
+        for note in self._first_run:
+            if not os.path.lexists(note.path):
+                self._restore(note)
+
+    def _note(self, path: str, *, is_written: bool) -> None:
+        """Note the path and its folders, unless that has been done.
+
+        What an unseen process has made during this run, such as a database, may be removed for good.
+        """
+        name = sha256(os.fsencode(path)).hexdigest()
+        if not self.guards(path) or os.access(self.notes / f"{name}.json", os.F_OK):
+            return
+        self._note(os.path.dirname(path), is_written=False)
+        if not is_written and os.path.lexists(path) and os.lstat(path).st_ctime_ns > self._begun_at_ns:
+            return
+        # The copy comes first, so that no other thread or process can find the note and write meanwhile.
+        if note := _state_of(path, self.notes / f"{name}.{os.getpid()}.{get_ident()}"):
+            with suppress(FileExistsError), FileIO(self.notes / f"{name}.json", "x") as file:
+                file.write(json.dumps(note._asdict()).encode())
+
+    def _read(self) -> list[_Note]:
+        """Return the notes, with each folder before its content."""
+        notes = []
+        for file in self.notes.glob("*.json"):
+            with suppress(ValueError):  # a process was killed before it could change the path
+                notes.append(_Note(**json.loads(file.read_bytes())))
+        return sorted(notes)
+
+    def _restore(self, note: _Note) -> None:
+        try:
+            _put_back(note)
+        except OSError as error:
+            warning = f"Warning: a rerun has changed {note.path}, which cannot be put back: {error.strerror}."
+            self.warnings[note.path] = printable(warning)
+
+
+def _as_prefix(folder: Path) -> str:
+    return os.path.join(os.path.realpath(folder), "")
+
+
+def _entry(path: str) -> str:
+    """Return the absolute path of a folder's entry, without following that entry if it is a link."""
+    folder, name = os.path.split(os.path.abspath(path))
+    return os.path.join(os.path.realpath(folder), name)
+
+
+def _is_folder(path: str) -> bool:
+    return os.path.isdir(path) and not os.path.islink(path)
+
+
+def _tree(path: str) -> Iterator[str]:
+    yield path
+    if _is_folder(path):
+        for name in os.listdir(path):
+            yield from _tree(os.path.join(path, name))
+
+
+def _paths_of(note: _Note) -> list[str]:
+    if note.state != "prefix":
+        return [note.path]
+    folder, prefix = os.path.split(note.path)
+    with suppress(OSError):
+        return [os.path.join(folder, name) for name in os.listdir(folder) if name.startswith(prefix)]
+    return []
+
+
+def _state_of(path: str, copy: Path) -> _Note | None:
+    """Return the path's present state, with a file's content in `copy`. Sockets and devices have none."""
+    if not os.path.lexists(path):
+        return _Note(path, "absent")
+    status = os.lstat(path)
+    if stat.S_ISLNK(status.st_mode):
+        return _Note(path, "link", os.readlink(path))
+    if stat.S_ISDIR(status.st_mode):
+        return _Note(path, "folder")
+    if not stat.S_ISREG(status.st_mode):
+        return None
+    with FileIO(path) as source, FileIO(copy, "w") as target:
+        shutil.copyfileobj(source, target)
+    if os.stat(copy).st_size < status.st_size:
+        return None  # the disk is full
+    return _Note(path, "file", str(copy), stat.S_IMODE(status.st_mode), status.st_mtime)
+
+
+def _remove(path: str) -> None:
+    if _is_folder(path):
+        os.rmdir(path)
+    else:
+        os.unlink(path)
+
+
+def _put_back(note: _Note) -> None:
+    """Give an existing path its noted state again. A file keeps its inode, since it may be open."""
+    path = Path(note.path)
+    if note.state == "folder":
+        path.mkdir(parents=True, exist_ok=True)
+    if note.state not in ("file", "link"):
+        return
+    path.parent.mkdir(parents=True, exist_ok=True)
+    if note.state == "link" or path.is_symlink():
+        path.unlink(missing_ok=True)
+    if note.state == "link":
+        path.symlink_to(note.content)
+        return
+    if not (path.is_file() and _has_same_bytes(path, Path(note.content))):
+        shutil.copyfile(note.content, path)
+    with suppress(PermissionError):  # it belongs to another user
+        path.chmod(note.mode)
+        os.utime(path, (note.modified_s, note.modified_s))
+
+
+def _has_same_bytes(file: Path, other: Path) -> bool:
+    return file.stat().st_size == other.stat().st_size and file.read_bytes() == other.read_bytes()
