@@ -25,6 +25,7 @@ __all__ = ["main"]
 
 GROUPS = {
     "Run a cluster": {
+        "demo": "try a temporary cluster with sample data, in a shell",
         "up": "start a cluster on this machine",
         "stop": "stop a cluster that trizone up started",
         "status": "show the health of a running cluster's processes and tables",
@@ -32,6 +33,7 @@ GROUPS = {
         "console": "serve a web console for a running cluster, on loopback",
     },
     "Work with tables": {
+        "sql": "read and change items with PartiQL, in a shell or a script",
         "tables": "list tables with their keys, sizes and indexes",
         "table": "list, describe, delete, export, import, copy or change tables",
         "stack": "deploy CloudFormation, SAM, CDK and Serverless templates",
@@ -117,6 +119,10 @@ def _define(name: str, command: Parser) -> None:
             from trizone.cli.control import define_clock as define
         case "console":
             from trizone.cli.console import define_console as define
+        case "sql":
+            from trizone.cli.shell.commands import define_sql as define
+        case "demo":
+            from trizone.cli.shell.commands import define_demo as define
         case "status":
             from trizone.cli.status import define_status as define
         case "tables":
@@ -221,6 +227,10 @@ def main(argv: Sequence[str] | None = None) -> int:
         with without_garbage_collection():
             top = parser(_chosen(words))
         arguments = top.parse_args(words)
+        if "url" in arguments and os.environ.get("AWS_ENDPOINT_URL_DYNAMODB"):  # `url` marks commands with a target
+            from trizone.cli.guidance.sdk_endpoint import follow_sdk_endpoint
+
+            follow_sdk_endpoint(arguments)
         code: int = arguments.run(arguments) or 0
         sys.stdout.flush()
         return code

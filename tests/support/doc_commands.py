@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 import shlex
-from itertools import dropwhile, groupby
+from itertools import dropwhile, groupby, takewhile
 
 from tests.support.sources import ROOT, repository_files
 
@@ -33,11 +33,11 @@ def lines(text):
 
 
 def commands(line):
-    """The words of each command in a line, without leading variables or the program's folder."""
+    """The words of each command in a line, without leading variables, redirections or the program's folder."""
     lexer = shlex.shlex(line, posix=True, punctuation_chars=";&")
     lexer.whitespace_split = True
     for is_separator, group in groupby(lexer, lambda word: word in (";", "&&", "do")):
-        words = list(dropwhile(lambda word: "=" in word, group))
+        words = list(takewhile(lambda word: word not in ("<", ">"), dropwhile(lambda word: "=" in word, group)))
         if words and not is_separator:
             yield (words[0].rpartition("/")[2], *words[1:])
 

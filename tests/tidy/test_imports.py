@@ -39,7 +39,7 @@ MAY_IMPORT = {
     "replicator": {*BASE, *LIBRARIES},
     "trizone": {
         *(*BASE, *SERVICES, *LIBRARIES, "formats", "cryptography", "boto3", "botocore", "pytest", "uvloop"),
-        *("_pytest", "api", "fastapi", "nicegui", "shtab", "starlette", "uvicorn"),
+        *("_pytest", "api", "fastapi", "nicegui", "prompt_toolkit", "shtab", "starlette", "uvicorn"),
     },
 }
 
@@ -89,6 +89,7 @@ ONLY_IN = {
     ),
     "lark": tuple(f"trizone/api/partiql/{name}.py" for name in ("build", "faults", "grammar", "terms")),
     "numpy": tuple(f"storagenode/vectors/{name}.py" for name in ("blocks", "results", "scoring")),
+    "prompt_toolkit": ("trizone/cli/shell/prompt.py",),
     "obstore": ("trizone/cluster/objects/s3.py",),
     "amazon": ("trizone/formats/ion_parser.py", "trizone/formats/ion_rows.py", "trizone/formats/ion_symbols.py"),
     "openpyxl": ("trizone/formats/sheets/workbooks.py", "trizone/formats/sheets/workbook_parts.py"),
@@ -105,6 +106,7 @@ ONLY_IN = {
     "pytest": (
         "trizone/pytest_plugin.py",
         "trizone/testing/redirect/pytest_hooks.py",
+        "trizone/testing/check/plugin/other_plugins.py",
         "trizone/testing/check/plugin/pytest_check.py",
         "trizone/testing/redirect/pytest_marker.py",
     ),
@@ -131,7 +133,8 @@ PURE = {
     "storagenode/state": "",
     "storagenode/vectors": "",
     "trizone/testing/check": "session call_sites checked_program monitor observed_cluster origins pytest_check "
-    "results watchdog backoff baseline node_hook sarif second_call sources",
+    "results watchdog backoff baseline node_hook sarif second_call sources file_guard helper_modules other_plugins "
+    "write_journal",
     "trizone/cluster/archive": "folder keys later_states",
     "trizone/cluster/catalog": "",
     "trizone/cluster/requests": "detours executor fan_out lane pushed_catalog",

@@ -56,8 +56,11 @@ _OPTIONAL_JSON_FIELDS = (
 """The fields of `Status` that the JSON output omits when they are empty."""
 
 
-def show(status: Status, *, as_json: bool, details: bool = False) -> None:
-    """Print one line for each process and each table or, with `details`, each partition."""
+def show(status: Status, *, as_json: bool, details: bool = False, names_options: bool = True) -> None:
+    """Print one line for each process and each table or, with `details`, each partition.
+
+    With `names_options` the short form mentions the options of `trizone status` that show more.
+    """
     if as_json:
         content = {name: getattr(status, name) for name in ("endpoint", "processes", "partitions", "auto_admins")}
         for name in _OPTIONAL_JSON_FIELDS:
@@ -85,7 +88,8 @@ def show(status: Status, *, as_json: bool, details: bool = False) -> None:
         )
     else:
         print_table(("table", "state", "partitions", "with leader", "note"), _table_health(status))
-        print("\n--details shows every partition and replica, --table NAME those of one table.")
+        if names_options:
+            print("\n--details shows every partition and replica, --table NAME those of one table.")
     for warning in general_warnings(status):
         print("\n" + "\n  ".join(map(printable, warning)))
     if status.upgrade_held:

@@ -48,6 +48,11 @@ def parse_toml(content: bytes, parse_float: Callable[[str], Any] = float) -> dic
         raise TextError("a number is too long, or a value is nested too deeply") from None
 
 
+def pasted_advice(text: str) -> str:
+    """Return advice if the text has a typical leftover of copy and paste anywhere, and otherwise ""."""
+    return next((advice for signs, advice in _PASTED.items() if any(sign in text for sign in signs)), "")
+
+
 def _pasted(text: str, message: str) -> str:
     """Return advice if the parser's message points at a typical leftover of copy and paste, and otherwise ""."""
     if not (place := re.search(r"\(at line ([0-9]+), column ([0-9]+)\)$", message)):

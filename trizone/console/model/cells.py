@@ -27,7 +27,7 @@ _BAD: Final = {
 }
 # The states of a table whose encryption key cannot be used.
 _BAD_KEY: Final = {"locked", "inaccessible_encryption_credentials"}
-_INVISIBLE: Final = re.compile(r"[\x00-\x1f\x7f-\x9f\u200b\u202a-\u202e\u2066-\u2069\ufeff]")
+_INVISIBLE: Final = re.compile(r"[\x00-\x1f\x7f-\x9f\u200b\u2028-\u202e\u2066-\u2069\ufeff]")
 """Joiners are not among these, because emoji and several scripts need them."""
 
 

@@ -49,12 +49,12 @@ def add_import_flags(load: argparse.ArgumentParser) -> None:
     )
     schema.add_argument(
         "--key",
-        type=_attribute,
+        type=key_attribute,
         metavar="NAME[:TYPE]",
         help="create the table with this partition key; TYPE is S, N or B (default: the files' schema)",
     )
     load.add_argument(
-        "--sort-key", type=_attribute, metavar="NAME[:TYPE]", help="add this sort key to --key (default: none)"
+        "--sort-key", type=key_attribute, metavar="NAME[:TYPE]", help="add this sort key to --key (default: none)"
     )
     load.add_argument("--append", action="store_true", help="write to a table that has items; equal keys are replaced")
     load.add_argument(
@@ -100,7 +100,7 @@ def add_import_flags(load: argparse.ArgumentParser) -> None:
     )
 
 
-def _attribute(text: str) -> tuple[str, str]:
+def key_attribute(text: str) -> tuple[str, str]:
     """Parse NAME[:TYPE] into a name and a type, which is empty if none is given."""
     name, _, kind = text.rpartition(":")
     return (name, kind.upper()) if name and kind.upper() in ("S", "N", "B") else (text, "")

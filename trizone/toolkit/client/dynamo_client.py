@@ -231,6 +231,9 @@ class DynamoClient:
         except (OSError, http.client.HTTPException) as error:
             connection.close()
             raise unavailable(f"{self.endpoint} does not answer: {error}") from None
+        except KeyboardInterrupt:
+            connection.close()  # the shell goes on, and its next call must not get this one's response
+            raise
         finally:
             self._idle.append(connection)  # a closed one connects again when it is used
         if content.lstrip()[:1] not in (b"{", b"") and headers["content-type"] != _FORM:

@@ -54,7 +54,7 @@ def test_the_sdks_local_endpoint_comes_first(variables, end, monkeypatch, capsys
     monkeypatch.setattr(socket.socket, "connect", lambda *_: pytest.fail("it connected"))
     for suffix, value in variables.items():
         monkeypatch.setenv(f"AWS_ENDPOINT_URL{suffix}", value)
-    assert main(["tables"]) == 2
+    assert main(["table", "delete", "abc"]) == 2  # a command that only reads would ask a server on loopback
     assert capsys.readouterr().err.endswith(f"{end}\n")
 
 

@@ -1,0 +1,59 @@
+"""Runs statements from -e or from standard input, and stops at the first error."""
+
+from __future__ import annotations
+
+import codecs
+import io
+import sys
+from collections.abc import Iterable, Iterator, Sequence
+
+from trizone.cli.shell.script import STATEMENT_LENGTH_MAX, entries
+from trizone.cli.shell.shell import Shell
+from trizone.errors import ClientError, CommandError
+
+
+def run_texts(shell: Shell, texts: Sequence[str]) -> None:
+    """Run the statements of each text. Raises CommandError."""
+    for text in texts:
+        _run(shell, [text], names_lines="\n" in text.strip())
+
+
+def run_input(shell: Shell) -> None:
+    """Run each statement of standard input as soon as it has arrived. Raises CommandError."""
+    if sys.stdin.isatty():
+        print("The output is not a terminal, so there is no prompt. End the statements with Ctrl-D.", file=sys.stderr)
+    assert isinstance(sys.stdin.buffer, io.BufferedReader)
+    _run(shell, _lines(sys.stdin.buffer), names_lines=True)
+
+
+def _run(shell: Shell, pieces: Iterable[str], *, names_lines: bool) -> None:
+    if shell.has_quit:
+        return
+    for entry in entries(pieces):
+        try:
+            shell.run(entry.text)
+        except (CommandError, ClientError) as error:
+            place = f"Line {entry.line}: " if names_lines else ""
+            raise CommandError(f"{place}{error}", code=1) from None
+        if shell.has_quit:
+            return
+
+
+def _lines(source: io.BufferedReader) -> Iterator[str]:
+    """Yield the text by lines, and a long line in parts. It is UTF-8, or UTF-16 with a byte order mark."""
+    is_wide = source.peek(2).startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
+    encoding = "UTF-16" if is_wide else "UTF-8"
+    # The wrapper decodes ahead. Escaping puts an error off until its own line, so the statements before it still run.
+    text = io.TextIOWrapper(source, encoding, errors="surrogateescape", newline="")
+    number = 1
+    try:
+        while line := text.readline(STATEMENT_LENGTH_MAX):
+            line.encode()  # fails on an escaped byte
+            yield line.replace("\r\n", "\n")
+            number += line.count("\n")
+    except UnicodeError:
+        raise CommandError(f"Line {number} is not {encoding}; save the file as UTF-8.", code=1) from None
+    except OSError as error:
+        raise CommandError(f"The input cannot be read: {error.strerror}.", code=1) from None
+    finally:
+        text.detach()

@@ -1,0 +1,65 @@
+"""Looks up tables' definitions for the shell, and the names that it completes."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from contextlib import suppress
+from typing import Any, Final
+
+from trizone.dynamo.definition.spec import TableSpec
+from trizone.dynamo.errors import ApiError
+from trizone.dynamo.values import Item
+from trizone.toolkit.client.dynamo_client import DynamoClient
+
+SAMPLE_ITEMS: Final = 50
+"""How many items are read to learn a table's attributes. The completion does that once for each table."""
+ATTRIBUTES_MAX: Final = 1_000
+"""How many names are kept for each table."""
+
+
+def spec_of(description: dict[str, Any]) -> TableSpec:
+    """Convert a TableDescription."""
+    return TableSpec.from_request(description | description.get("BillingModeSummary", {}))
+
+
+class Names:
+    """The names of tables, indexes and attributes. What the cluster does not tell at once is left out."""
+
+    def __init__(self, client: DynamoClient) -> None:
+        self._client = client
+        self._attributes: dict[str, set[str]] = {}
+        self._sampled: set[str] = set()
+
+    def tables(self) -> list[str]:
+        """List the tables."""
+        with suppress(ApiError):
+            return list(self._client.listed("ListTables", "TableNames", "TableName"))
+        return []
+
+    def indexes(self, table: str) -> list[str]:
+        """List a table's indexes."""
+        spec = self.spec(table)
+        return list(spec.indexes) if spec else []
+
+    def attributes(self, table: str) -> list[str]:
+        """List a table's key attributes, and then those of a sample and of the results so far."""
+        if (spec := self.spec(table)) is None:
+            return []
+        if table not in self._sampled:
+            self._sampled.add(table)
+            with suppress(ApiError):
+                self.learn(table, self._client.call("Scan", TableName=table, Limit=SAMPLE_ITEMS)["Items"])
+        return list(dict.fromkeys([*spec.key(), *spec.attribute_types, *sorted(self._attributes.get(table, ()))]))
+
+    def learn(self, table: str, items: Iterable[Item]) -> None:
+        """Remember the attributes of these items."""
+        known = self._attributes.setdefault(table, set())
+        for item in items:
+            if len(known) < ATTRIBUTES_MAX:
+                known.update(item)
+
+    def spec(self, table: str) -> TableSpec | None:
+        """Return the table's current definition, or None if it is missing or the user may not describe it."""
+        with suppress(ApiError):
+            return spec_of(self._client.call("DescribeTable", TableName=table)["Table"])
+        return None
