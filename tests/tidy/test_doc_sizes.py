@@ -27,7 +27,7 @@ def prose_words(text, generated_head=None):
 
 
 def test_the_readme_stays_within_its_words():
-    assert len((ROOT / "README.md").read_text(encoding="utf-8").split()) <= README_WORDS_MAX
+    assert prose_words((ROOT / "README.md").read_text(encoding="utf-8")) <= README_WORDS_MAX
 
 
 def test_each_page_of_the_manual_stays_within_its_words():
