@@ -35,6 +35,7 @@ PORTABLE: Final = (
     "trizone.testing",
     "trizone.testing.check",
     "trizone.testing.check.*",
+    "trizone.testing.check.kinds.*",
     "trizone.testing.check.plugin.*",
     "trizone.testing.check.races.*",
     "trizone.testing.redirect",
@@ -108,6 +109,8 @@ def pytest_addoption(pluginmanager: Any) -> None:
     if sys.version_info < (3, 10):  # noqa: UP036 (this runs in the project's Python)
         sys.exit(f"Trizone's plugin needs Python 3.10 or later, and {sys.executable} is older.")
     Path(__file__).with_name(LOADED_FILE).touch()
+    if name := os.environ.get("TOX_ENV_NAME"):
+        Path(__file__).with_name(f"{LOADED_FILE}-in-{name.encode().hex()}").touch()  # for `server/tox_plugin.py`
     settings = json.loads(Path(__file__).with_name(SETTINGS_FILE).read_bytes())
     installed = find_spec("trizone")
     if installed is None or installed.origin is None:  # a folder without __init__.py may be a clone of Trizone

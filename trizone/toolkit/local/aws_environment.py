@@ -105,6 +105,11 @@ def through_task_runners(inherited: Mapping[str, str], names: Collection[str]) -
     return {"TOX_OVERRIDE": extended(given, ";", overrides), "TURBO_ENV_MODE": "loose"}
 
 
+def passed_names(environment: Mapping[str, str]) -> list[str]:
+    """Return the names that `through_task_runners` has added to this environment's overrides for tox."""
+    return environment["TOX_OVERRIDE"].rpartition("+=")[2].split(",")
+
+
 def extended(value: str, separator: str, addition: str) -> str:
     """Return the value of a variable that holds a list, with the addition at its end unless it has that."""
     if f"{separator}{addition}{separator}" in f"{separator}{value}{separator}":

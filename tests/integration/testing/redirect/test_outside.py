@@ -10,6 +10,8 @@ from tests.support.suites.running import run_python, run_suite
 RUN = ("trizone", "run", "--pytest")
 # Without `site`, Python knows no editable installation. The first entry of the path is the checkout.
 WITHOUT_TRIZONE = f'PYTHONPATH="${{PYTHONPATH#*:}}:{sysconfig.get_path("purelib")}" {sys.executable} -S -m pytest -q'
+REPLACES_PATH = f"PYTHONPATH=src:{sysconfig.get_path('purelib')}"
+EXTENDS_PATH = f'{REPLACES_PATH}:"${{PYTHONPATH#*:}}"'
 USES_THE_SERVER = """
 import pytest, shop, sys
 def test_it():
@@ -61,6 +63,28 @@ def test_a_command_may_set_its_own_options_for_pytest(tmp_path, more):
     (tmp_path / "conftest.py").write_text("import trizone.suite\ntrizone.suite.server()")
     (tmp_path / "test_it.py").write_text("import shop\ndef test_it(): assert shop.tables() == []")
     output = run_suite(tmp_path, *RUN, "--", "sh", "-c", f"PYTEST_ADDOPTS=-x {WITHOUT_TRIZONE} {more}")
+    assert "Trizone served 1 request.\n1 passed" in output, output
+
+
+@pytest.mark.extended_once
+@pytest.mark.parametrize(
+    ("file", "text", "variables", "options"),
+    [
+        ("pytest.ini", "[pytest]\npythonpath = own", REPLACES_PATH, ""),
+        ("pyproject.toml", "[tool.pytest]\npythonpath = ['own']", f"{REPLACES_PATH} PYTEST_PLUGINS=", "-p xdist -n1"),
+        ("pytest.ini", "[pytest]\naddopts = -o pythonpath=own", REPLACES_PATH, "-p mine"),
+        ("pytest.ini", "[pytest]\npythonpath = own\naddopts = -p mine", EXTENDS_PATH, ""),
+        ("pytest.ini", "[pytest]\npythonpath = other", EXTENDS_PATH, "-o pythonpath=own"),
+    ],
+    ids=range(5),
+)
+def test_a_script_may_set_pythonpath_beside_the_projects_setting(tmp_path, file, text, variables, options):
+    for module in ("src/app.py", "own/mine.py"):
+        (tmp_path / module).parent.mkdir()
+        (tmp_path / module).touch()
+    (tmp_path / file).write_text(text)
+    (tmp_path / "test_it.py").write_text("import app, mine, shop\ndef test_it(): assert shop.tables() == []")
+    output = run_suite(tmp_path, *RUN, "--", "sh", "-c", f"{variables} {sys.executable} -S -m pytest -q {options}")
     assert "Trizone served 1 request.\n1 passed" in output, output
 
 

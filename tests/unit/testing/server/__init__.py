@@ -1,0 +1,1 @@
+"""The parts of the test server that need no cluster."""

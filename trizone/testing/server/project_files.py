@@ -1,0 +1,54 @@
+"""Reads the files that may configure the tox or pytest which the command of `trizone run` starts."""
+
+from __future__ import annotations
+
+import os
+import re
+from collections import deque
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import suppress
+from itertools import islice
+from typing import Final
+
+from trizone.toolkit.local.tox_settings import TOX_FILES, read_beginning
+
+PYTEST_FILES: Final = ("pytest.ini", ".pytest.ini", "pytest.toml", ".pytest.toml", *TOX_FILES)
+FOLDERS_MAX: Final = 500
+"""The search goes level by level. It stops here, so that a command in a large tree starts as soon as in a small one."""
+_SKIPPED: Final = frozenset(("node_modules", "site-packages", "__pycache__"))
+_WORD: Final = re.compile(r"""[^\s;&|()"']+""")
+
+
+def project_configurations(
+    command: Sequence[str], environment: Mapping[str, str], names: Sequence[str] = TOX_FILES
+) -> Iterator[str]:
+    """Yield the files that the command names, and those with these names in the folders that it names.
+
+    Unless the command is tox itself, it may change its folder, so those below the current one follow.
+    """
+    places = _named_places(command, environment)
+    if command and os.path.basename(command[0]) != "tox":
+        places += islice(_folders_below(os.curdir), FOLDERS_MAX)
+    for place in dict.fromkeys(places):
+        files = [os.path.join(place, name) for name in names] if os.path.isdir(place) else [place]
+        yield from filter(None, map(read_beginning, files))
+
+
+def _named_places(command: Sequence[str], environment: Mapping[str, str]) -> list[str]:
+    """Return the folders and configuration files among the command's words, including those of a shell's script."""
+    words = [*command, *(word for argument in command for word in _WORD.findall(argument))]
+    words += [word.partition("=")[2] for word in words] + [word[2:] for word in words if word.startswith("-c")]
+    after_option = [words[at + 1] for at, word in enumerate(words[:-1]) if word in ("-c", "--conf")]
+    named = [word for word in words if word.endswith((".ini", ".cfg", ".toml")) or os.path.isdir(word)]
+    return [each for each in (environment.get("TOX_CONFIG_FILE"), *after_option, *named) if each]
+
+
+def _folders_below(top: str) -> Iterator[str]:
+    """Yield the folder, and then those below it, except hidden ones, links and installed packages."""
+    waiting = deque([top])
+    while waiting:
+        folder = waiting.popleft()
+        yield folder
+        with suppress(OSError), os.scandir(folder) as entries:
+            found = [each for each in islice(entries, FOLDERS_MAX * 4) if each.is_dir(follow_symlinks=False)]
+            waiting += sorted(each.path for each in found if each.name not in _SKIPPED and each.name[0] != ".")
