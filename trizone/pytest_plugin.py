@@ -44,7 +44,7 @@ _OPTIONS = {
     "trizone_ci": "like --trizone, and hide your AWS credentials, and fail if no request arrives",
 }
 _LENIENT = "trizone_lenient"
-_LENIENT_HELP = "with --trizone, turn the setting strict off, and serve some requests that AWS refuses"
+_LENIENT_HELP = "with --trizone, turn the setting strict off, and repair table definitions that only moto accepts"
 _CHECK_OPTIONS: dict[str, dict[str, Any]] = {
     "report": {"metavar": "FILE", "help": "write the findings of --trizone-check as JSON"},
     "sarif": {"metavar": "FILE", "help": "write the findings as SARIF, for the lines of a pull request"},
@@ -125,7 +125,7 @@ def _redirect_if_asked(config: pytest.Config, arguments: object) -> None:
         from trizone.testing.redirect.run import SuiteRun
 
         is_lenient = getattr(arguments, _LENIENT, False) or config.getini(_LENIENT)
-        run = SuiteRun(strict=not is_lenient, for_ci="trizone_ci" in enabled)
+        run = SuiteRun(lenient=bool(is_lenient), for_ci="trizone_ci" in enabled)
         config.add_cleanup(run.close)
         plugin = pytest_hooks.SuitePlugin(run, _seed, resets="trizone_reset" in enabled)
         config.stash[pytest_hooks.PLUGIN] = plugin

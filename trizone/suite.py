@@ -120,16 +120,18 @@ def off(test: _Test) -> _Test:
     return test
 
 
-def install(*, strict: bool = True) -> SuiteServer:
+def install(*, strict: bool = True, lenient: bool = False) -> SuiteServer:
     """Send all DynamoDB calls of this process to Trizone until it exits, and return the server.
 
     This is for test runners other than pytest and unittest. Calling it again returns the same server.
 
     Args:
         strict: Whether the server refuses and pages requests as AWS does. See docs/using/strict.md.
+        lenient: Whether to turn `strict` off, and to repair the table definitions that only moto accepts, as
+            `--trizone-lenient` does.
     """
     if SuiteRun.current is None:
         atexit.register(refuse_late_calls)  # it runs after `finish`
-        atexit.register(finish, run := SuiteRun(strict=strict))
+        atexit.register(finish, run := SuiteRun(strict=strict, lenient=lenient))
         run.set_endpoint_variables()
     return server()

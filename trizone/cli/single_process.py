@@ -66,11 +66,13 @@ def run_with_server(arguments: argparse.Namespace, command: list[str]) -> int:
         raise CommandError("Name the command, as in: trizone run -- npm test")
     up = UpOptions(DATA_DEFAULT, arguments.port, stack=tuple(template_argv(arguments)), seed=arguments.seed)
     # Defaults that the user's --set overrides. GET / answers 400, as DynamoDB Local does.
-    arguments.set = [("root_status", "400"), ("strict", _strict_by_default()), *arguments.set]
+    strict = "false" if arguments.lenient else _strict_by_default()
+    arguments.set = [("root_status", "400"), ("strict", strict), *arguments.set]
     region = arguments.region or os.environ.get("AWS_REGION") or region_in(os.environ)
+    options = _options(arguments, region, repairs=arguments.lenient)
     if arguments.check:
-        return _check(arguments, command, up, _options(arguments, region))
-    return int(uvloop.run(run_program(command, up, _options(arguments, region), needs_requests=arguments.ci)))
+        return _check(arguments, command, up, options)
+    return int(uvloop.run(run_program(command, up, options, needs_requests=arguments.ci)))
 
 
 def _strict_by_default() -> str:
@@ -115,9 +117,12 @@ def _without_check_options(words: list[str]) -> list[str]:
     return parser.parse_known_args(words)[1]
 
 
-def _options(arguments: argparse.Namespace, region: str) -> ServerOptions:
+def _options(arguments: argparse.Namespace, region: str, *, repairs: bool = False) -> ServerOptions:
     prepare = partial(_prepare, arguments, count()) if arguments.stack or arguments.seed else None
-    return ServerOptions(region, "keys" if arguments.isolate else "", settings=dict(arguments.set), prepare=prepare)
+    settings = dict(arguments.set)
+    return ServerOptions(
+        region, "keys" if arguments.isolate else "", settings=settings, prepare=prepare, repairs=repairs
+    )
 
 
 def _prepare(arguments: argparse.Namespace, clusters: Iterator[int], client: RouterClient) -> None:

@@ -20,7 +20,15 @@ from trizone.errors import CommandError
 from trizone.operator_tools.container.dynamodb_local import awaited_lines
 from trizone.toolkit.client.target import DATA_DEFAULT
 from trizone.toolkit.local.ports import ALL_ADDRESSES, HOST
-from trizone.toolkit.terminal.arguments import Parser, byte_size, number_between, port_number, region_name, setting
+from trizone.toolkit.terminal.arguments import (
+    Parser,
+    byte_size,
+    folder_path,
+    number_between,
+    port_number,
+    region_name,
+    setting,
+)
 
 NODES_PER_ZONE_MAX = 20
 ROUTERS_MAX = 64
@@ -57,7 +65,7 @@ def define_run(run: Parser) -> None:
         help="give the server and the command this region (default: AWS_REGION, or us-east-1)",
     )
     run.add_argument(
-        "--seed", type=Path, metavar="FOLDER", help="first load this folder's files into tables (default: none)"
+        "--seed", type=folder_path, metavar="FOLDER", help="first load this folder's files into tables (default: none)"
     )
     run.add_argument("--stack", type=Path, metavar="FILE", help="first deploy this template (default: none)")
     add_template_options(run)
@@ -76,6 +84,11 @@ def define_run(run: Parser) -> None:
     )
     run.add_argument(
         "--ci", action="store_true", help="fail if no request arrives; with --pytest, also hide your AWS credentials"
+    )
+    run.add_argument(
+        "--lenient",
+        action="store_true",
+        help="turn the setting strict off, and repair table definitions that only moto accepts",
     )
     run.add_argument(
         "--check",
@@ -109,7 +122,7 @@ def _add_options(up: Parser) -> None:
     """Add the options that `trizone up` and `trizone container` share."""
     add = up.add_argument
     add("--port", type=port_number, default=8000, help="serve the endpoint at this port; 0 takes a free one")
-    add("--data", type=Path, metavar="DIR", help="keep the cluster's data in this folder (default: ./data)")
+    add("--data", type=folder_path, metavar="DIR", help="keep the cluster's data in this folder (default: ./data)")
     add("--ephemeral", action="store_true", help="delete all data at the end, and keep it in memory if there is room")
     add("--single-process", action="store_true", help="run a test server, which starts quickly and keeps no data")
     add("--isolate", action="store_true", help=f"{ISOLATE_HELP}; needs --single-process")
@@ -155,7 +168,7 @@ def _add_table_options(up: Parser) -> None:
     )
     add(
         "--seed",
-        type=Path,
+        type=folder_path,
         metavar="FOLDER",
         help="load this folder's files into tables at the first start (default: none)",
     )
@@ -411,6 +424,8 @@ def _run_pytest(arguments: argparse.Namespace, command: list[str]) -> int:
             options.append(f"--trizone-{name}={file.absolute()}")
     if arguments.ci:
         options.append("--trizone-ci")
+    if arguments.lenient:
+        options.append("--trizone-lenient")
     if not command or command[0].startswith("-"):
         command = ["pytest", *command]
     return run_pytest(command, options, for_ci=arguments.ci)

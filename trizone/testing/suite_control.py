@@ -60,13 +60,14 @@ _Result = TypeVar("_Result")
 _TABLE_ID: Final = re.compile(rb'"TableId":"([^"]+)"')
 
 
-async def serve_suite(port: socket.socket, control: socket.socket, *, strict: str) -> None:
-    """Serve until the suite closes `control`. `strict` is the text of that setting."""
+async def serve_suite(port: socket.socket, control: socket.socket, *, strict: str, repairs: bool) -> None:
+    """Serve until the suite closes `control`. `strict` is the text of that setting; see `ServerOptions`."""
     options = ServerOptions(
         region=region_in(os.environ),
         isolates="regions",
         default_key=moto_account(),
         settings={"ttl_sweep_interval": str(NEVER_SECONDS), "strict": strict},
+        repairs=repairs,
     )
     prepare_process(options)
     front = Front(options)
@@ -258,8 +259,9 @@ class _SuiteCommands:
     async def requests(self) -> int:
         return self._front.requests
 
-    async def refused(self) -> list[str]:
-        return self._front.refused.lines
+    async def refused(self) -> tuple[list[str], dict[str, str]]:
+        """Return the lines of the invalid requests, and those of the lax table definitions."""
+        return self._front.refused.lines, self._front.definitions.lines
 
     async def take_latest(self) -> list[str]:
         """Return the last requests since the previous call."""

@@ -6,3 +6,5 @@ Python 3.10 and the standard library, so that `outside.py` can load it into a pr
 
 ORIGIN_HEADER = "x-trizone-origin"
 """Tells a check which line sent a request, as JSON. Without it, the check knows only the request's shape."""
+SITE_HEADER = "x-trizone-site"
+"""Names the FILE:LINE that defines a table, and in a second line the fixture that called it. Percent-encoded."""

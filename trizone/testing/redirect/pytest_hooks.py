@@ -15,7 +15,6 @@ import pytest
 
 from trizone.suite import SuiteServer
 from trizone.testing.redirect.run import SuiteRun
-from trizone.testing.redirect.summary import refusal_lines
 
 if TYPE_CHECKING:
     from trizone.faults import Faults
@@ -103,24 +102,27 @@ class SuitePlugin:
         needs_requests = self._run.for_ci and not session.config.option.collectonly
         if hasattr(session.config, "workeroutput"):
             session.config.workeroutput["trizone"] = self._requests, self._refused, self._run.warnings
+            session.config.workeroutput["trizone_definitions"] = self._run.definitions
         elif needs_requests and not self._requests and session.exitstatus == pytest.ExitCode.OK:
             session.exitstatus = pytest.ExitCode.TESTS_FAILED
 
     @pytest.hookimpl(optionalhook=True)
     def pytest_testnodedown(self, node: object) -> None:
         """Add the results of a worker of xdist."""
-        requests, refused, warnings = getattr(node, "workeroutput", {}).get("trizone", (0, [], []))
+        output = getattr(node, "workeroutput", {})
+        requests, refused, warnings = output.get("trizone", (0, [], []))
+        self._run.definitions |= output.get("trizone_definitions", {})
         self._requests += requests
         self._refused += refused
         self._run.warnings += warnings
 
     def pytest_terminal_summary(self, terminalreporter: Any, exitstatus: int, config: pytest.Config) -> None:
         """Print the count and the warnings, and after a failure the invalid requests."""
-        refused = self._refused if terminalreporter.stats.keys() & {"failed", "error"} else []
+        self._run.has_failed = bool(terminalreporter.stats.keys() & {"failed", "error"})
         if config.option.collectonly or exitstatus == pytest.ExitCode.INTERRUPTED:  # as after an error in an import
-            lines = refusal_lines(refused)
+            lines = self._run.invalid_lines(self._refused)
         else:
-            lines = self._run.summary(self._requests, refused)
+            lines = self._run.summary(self._requests, self._refused)
         for line in lines:
             terminalreporter.write_line(line, yellow=line.startswith("Warning"), red=line.startswith("Error"))
 

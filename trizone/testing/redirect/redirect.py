@@ -24,9 +24,10 @@ from typing import Any, Final, TypeAlias
 from urllib.parse import quote, urlsplit
 from weakref import WeakSet
 
-from trizone.testing.redirect import ORIGIN_HEADER, capacities
+from trizone.testing.redirect import ORIGIN_HEADER, SITE_HEADER, capacities
 from trizone.testing.redirect.child import MOCKED_HEADER, ServerProcess, moto_account
 from trizone.testing.redirect.connections import RawReply
+from trizone.testing.redirect.definition_sites import definition_site
 from trizone.testing.redirect.lifetimes import is_mocking
 from trizone.testing.redirect.own_clusters import is_own_cluster
 from trizone.testing.redirect.patches import Patches
@@ -96,7 +97,10 @@ class Redirect:
         self._endpoints.add(endpoint)
         if is_mocking() or _is_for_aws(prepared):
             prepared.headers[MOCKED_HEADER] = b"1"  # a table that this creates is deleted when moto is reset
-        is_create = ".CreateTable" in repr(prepared.headers.get("X-Amz-Target"))
+        target = repr(prepared.headers.get("X-Amz-Target"))
+        is_create = ".CreateTable" in target
+        if is_create or ".UpdateTable" in target:
+            prepared.headers[SITE_HEADER] = definition_site()
         if is_create and (body := capacities.on_demand_if_null(prepared.body)):
             prepared.body = body
             prepared.headers["Content-Length"] = str(len(body))

@@ -20,7 +20,7 @@ from trizone.testing.redirect.moto_buckets import MotoBuckets
 from trizone.testing.redirect.moto_stacks import MotoStacks
 from trizone.testing.redirect.patches import Patches
 from trizone.testing.redirect.redirect import Redirect
-from trizone.testing.redirect.summary import count_line, refusal_lines
+from trizone.testing.redirect.summary import LENIENT_SUITE, count_line, definition_lines, refusal_lines
 from trizone.toolkit.local.aws_environment import ENDPOINT_VARIABLES, IGNORES_ENDPOINTS, region_in
 from trizone.toolkit.terminal.text import printable
 
@@ -33,18 +33,20 @@ OFF: Final = "trizone_off"
 class SuiteRun:
     """A test run, whose requests go to its server until `close`. `warnings` and `has_failed` are for the summary.
 
-    A run `for_ci` hides the user's credentials, and its runner fails if no request arrives.
+    A run `for_ci` hides the user's credentials, and its runner fails if no request arrives. A `lenient` run is not
+    strict, and repairs the table definitions that only moto accepts. `definitions` has the summary's line for each.
     """
 
     current: ClassVar[SuiteRun | None] = None
 
-    def __init__(self, *, strict: bool = True, for_ci: bool = False) -> None:
+    def __init__(self, *, strict: bool = True, lenient: bool = False, for_ci: bool = False) -> None:
         self.for_ci = for_ci
         self.has_failed = False
         self.warnings: list[str] = []
+        self.definitions: dict[str, str] = {}
         stack = ExitStack()
         self._stack = stack
-        self.process = ServerProcess(strict=strict)
+        self.process = ServerProcess(strict=strict and not lenient, repairs=lenient)
         stack.callback(self.process.close)
         patches = Patches()
         self.patches = patches
@@ -138,14 +140,23 @@ class SuiteRun:
             return 0
 
     def refused(self) -> list[str]:
-        """Return a line for each distinct request that the server has refused as invalid."""
+        """Return a line for each distinct request that the server has refused as invalid. Note `definitions`."""
         with suppress(RuntimeError):
-            return list(self.process.call("refused"))
+            lines, definitions = self.process.call("refused")
+            self.definitions |= definitions
+            return list(lines)
         return []
+
+    def invalid_lines(self, refused: Sequence[str]) -> list[str]:
+        """Return the summary of repaired definitions and, if the run has failed, of these invalid requests."""
+        lines = refusal_lines(refused if self.has_failed else [])
+        return lines + definition_lines(
+            self.definitions.values(), LENIENT_SUITE, are_repaired=self.process.repairs, has_failed=self.has_failed
+        )
 
     def summary(self, requests: int, refused: Sequence[str]) -> list[str]:
         """Return the lines for the end of the run, with the requests of all its workers."""
-        lines = refusal_lines(refused)
+        lines = self.invalid_lines(refused)
         lines += [printable(f"Warning: {warning}") for warning in dict.fromkeys(self.warnings)]
         if requests or SERVER_ENDED not in self.warnings:
             lines.insert(0, count_line(requests, ADVICE, is_required=self.for_ci))
@@ -155,6 +166,5 @@ class SuiteRun:
 def finish(run: SuiteRun) -> None:
     """Print the summary and close the run."""
     run.end_faults("this run")
-    refused = run.refused() if run.has_failed else []
-    print(*run.summary(run.requests(), refused), sep="\n", file=sys.stderr)
+    print(*run.summary(run.requests(), run.refused()), sep="\n", file=sys.stderr)
     run.close()

@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from typing import Final
 
 from trizone.toolkit.terminal.text import counted, printable
 
 NO_REQUESTS: Final = "no request reached Trizone."
 REFUSALS_MAX: Final = 10
+LENIENT_SUITE: Final = "--trizone-lenient (for trizone run, --lenient)"
+LENIENT_PROGRAM: Final = "--lenient"
 
 
 def count_line(requests: int, advice: str, *, is_required: bool) -> str:
@@ -25,3 +27,14 @@ def refusal_lines(refused: Sequence[str]) -> list[str]:
     if len(distinct) > REFUSALS_MAX:
         lines.append(f"  and {len(distinct) - REFUSALS_MAX} more")
     return ["Trizone refused these requests as invalid, which may be why the run failed:", *lines] if lines else []
+
+
+def definition_lines(definitions: Collection[str], option: str, *, are_repaired: bool, has_failed: bool) -> list[str]:
+    """Return a warning for each repaired table definition, or after a failure those that this option would repair."""
+    lines = [printable(each) for each in definitions]
+    if are_repaired:
+        return [f"Warning: repaired a definition that DynamoDB refuses: {each}" for each in lines]
+    if not (lines and has_failed):
+        return []
+    heading = f"moto accepts these table definitions, but DynamoDB does not. Correct them, or add {option}:"
+    return [heading, *(f"  {each}" for each in lines)]

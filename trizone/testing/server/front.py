@@ -28,6 +28,7 @@ from trizone.cluster.runtime.tasks import Tasks
 from trizone.dynamo.errors import ApiError, internal, unavailable, validation
 from trizone.router.embedding import RequestAudit, check_body_size, refuse_web_pages
 from trizone.testing.server.addressing import Owner, owner_of
+from trizone.testing.server.lax_definitions import OPERATIONS, LaxDefinitions
 from trizone.testing.server.options import ServerOptions
 from trizone.testing.server.refusals import RefusedRequests
 from trizone.testing.server.tenant import Tenant, error_response
@@ -52,13 +53,15 @@ class Front:
 
     `requests` counts the requests for DynamoDB and Streams, `refused` has the invalid ones, and `on_answer` sees all.
     `pass_on` gives a request to its cluster; `trizone.testing.check` replaces it to record and disturb requests.
-    `reconsider`, if set, may replace the refusal of a request that sets up a table.
+    `reconsider`, if set, may replace the refusal of a request that sets up a table. `definitions` has the tables'
+    definitions that only moto accepts.
     """
 
     def __init__(self, options: ServerOptions) -> None:
         self.tenants = Tenants(options)
         self.requests = 0
         self.refused = RefusedRequests()
+        self.definitions = LaxDefinitions(self._send, repairs=options.repairs)
         self.on_answer: Callable[[Owner, HttpRequest, HttpResponse], None] = lambda *_: None
         self.pass_on: Callable[[Tenant, HttpRequest, Respond], None] = Tenant.handle
         self.reconsider: _Reconsider | None = None
@@ -119,12 +122,17 @@ class Front:
                 self._tasks.essential(self._serve(owner.key, request, respond))
             else:
                 tenant = self.tenants.of(owner)
-                if self.reconsider and request.headers.get(b"x-amz-target", b"").endswith(_TABLE_SETUP):
-                    respond = partial(self._review, partial(self.reconsider, tenant, request), respond)
-                self.pass_on(tenant, request, respond)
+                if request.headers.get(b"x-amz-target", b"").endswith(OPERATIONS):
+                    respond = partial(self._review, partial(self.definitions.reconsider, tenant, request), respond)
+                self._send(tenant, request, respond)
         except ApiError as error:
             request.leave_intake()
             self._answer(request, respond, error)
+
+    def _send(self, tenant: Tenant, request: HttpRequest, respond: Respond) -> None:
+        if self.reconsider and request.headers.get(b"x-amz-target", b"").endswith(_TABLE_SETUP):
+            respond = partial(self._review, partial(self.reconsider, tenant, request), respond)
+        self.pass_on(tenant, request, respond)
 
     def _review(
         self, reconsider: Callable[[HttpResponse], Awaitable[HttpResponse]], respond: Respond, answer: HttpResponse
@@ -132,7 +140,12 @@ class Front:
         """Send a cluster's answer, but have a refusal reconsidered first."""
 
         async def respond_later() -> None:
-            respond(await reconsider(answer))
+            try:
+                reconsidered = await reconsider(answer)
+            except Exception:
+                _log.exception("request failed")
+                reconsidered = answer
+            respond(reconsidered)
 
         if answer.status == 400:
             self._tasks.essential(respond_later())

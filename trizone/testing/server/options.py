@@ -35,6 +35,8 @@ class ServerOptions:
     default_key: str = DEFAULT_KEY
     settings: Mapping[str, str] = field(default_factory=dict)
     prepare: Prepare | None = None
+    repairs: bool = False
+    """Whether to repair the table definitions that moto accepts and DynamoDB refuses."""
 
     def __post_init__(self) -> None:
         known = {*ROUTER_SETTINGS, *NODE_SETTINGS, *ADMIN_SETTINGS, *OWN_SETTINGS}

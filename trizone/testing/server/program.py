@@ -3,18 +3,21 @@
 from __future__ import annotations
 
 import asyncio
-import os
 from collections.abc import Sequence
+from functools import partial
+from pathlib import Path
 from typing import Final
 
 from trizone.operator_tools.launcher.greeting import say
 from trizone.operator_tools.launcher.options import UpOptions
-from trizone.testing.redirect.summary import count_line, refusal_lines
+from trizone.testing.redirect.summary import LENIENT_PROGRAM, count_line, definition_lines, refusal_lines
 from trizone.testing.server.front import Front
 from trizone.testing.server.options import ServerOptions
 from trizone.testing.server.server import running_server
+from trizone.testing.server.tox_support import with_tox_support
 from trizone.testing.server.user_command import passed_signals, run_command
 from trizone.toolkit.local.aws_environment import dummy_environment
+from trizone.toolkit.local.temporary import temporary_folder
 
 ADVICE: Final = (
     "Does the command use moto, which needs --pytest, or start its own server, as pytest --trizone does? Do its "
@@ -40,15 +43,31 @@ async def run_program(command: Sequence[str], up: UpOptions, options: ServerOpti
     async with running_server(up, options, stop) as (front, started):
         if early_signals:
             return 128 + early_signals[0]
-        code = await run_command(command, dummy_environment(os.environ, started.endpoint, options.region))
+        with temporary_folder() as folder:
+            code = await run_command(command, program_environment(command, folder, started.endpoint, options.region))
     return report_end(front, code, needs_requests=needs_requests)
+
+
+def program_environment(command: Sequence[str], folder: Path, endpoint: str, region: str) -> dict[str, str]:
+    """Return the environment that sends the command's requests to the endpoint. It needs the folder while it runs."""
+    (plugins := folder / "python").mkdir()
+    return with_tox_support(command, plugins, partial(dummy_environment, endpoint=endpoint, region=region))
 
 
 def report_end(front: Front, code: int, *, needs_requests: bool) -> int:
     """Print the number of requests, and the invalid ones if the command has failed. Return the run's exit code."""
     say(count_line(front.requests, ADVICE, is_required=needs_requests))
+    for line in invalid_lines(front, has_failed=bool(code)):
+        say(line)
     if code:
-        for line in refusal_lines(front.refused.lines):
-            say(line)
         return code
     return 1 if needs_requests and not front.requests else 0
+
+
+def invalid_lines(front: Front, *, has_failed: bool) -> list[str]:
+    """Return the summary of repaired definitions and, if the command has failed, of the invalid requests."""
+    definitions = front.definitions
+    lines = refusal_lines(front.refused.lines if has_failed else [])
+    return lines + definition_lines(
+        definitions.lines.values(), LENIENT_PROGRAM, are_repaired=definitions.repairs, has_failed=has_failed
+    )
