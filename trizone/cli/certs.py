@@ -21,7 +21,7 @@ from trizone.toolkit.local.certificates import (
     read_authority,
     write_pair,
 )
-from trizone.toolkit.terminal.arguments import Parser, number_between
+from trizone.toolkit.terminal.arguments import Parser, folder_path, number_between
 from trizone.toolkit.terminal.text import print_table, printable
 
 
@@ -30,7 +30,7 @@ def define_certs(certs: Parser) -> None:
     authority = certs.add_subcommand("init", "create a certificate authority for a cluster", _authority)
     authority.add_argument(
         "--directory",
-        type=Path,
+        type=folder_path,
         default=Path("certs"),
         metavar="DIR",
         help="write the authority's files to this folder",
@@ -52,7 +52,7 @@ def define_certs(certs: Parser) -> None:
     issue.add_argument("name", nargs="?", help="the name of the files, and of the process in logs (default: the role)")
     issue.add_argument(
         "--directory",
-        type=Path,
+        type=folder_path,
         default=Path("certs"),
         metavar="DIR",
         help="use the authority in this folder, and write the files there",
@@ -70,13 +70,13 @@ def define_certs(certs: Parser) -> None:
     )
     issue.add_argument("--keep", action="store_true", help="do nothing if the certificate is there already")
     listing = certs.add_subcommand("list", "show the certificates in a folder, and when they expire", _list)
-    listing.add_argument("--directory", type=Path, default=Path("certs"), metavar="DIR", help="read this folder")
+    listing.add_argument("--directory", type=folder_path, default=Path("certs"), metavar="DIR", help="read this folder")
     listing.add_argument("--json", action="store_true", help="print the result as JSON")
     renew = certs.add_subcommand("renew", "extend certificates, which keep their names, roles, hosts and keys", _renew)
     renew.add_argument("names", nargs="*", metavar="NAME", help="a name that trizone certs list shows (default: all)")
     renew.add_argument(
         "--directory",
-        type=Path,
+        type=folder_path,
         default=Path("certs"),
         metavar="DIR",
         help="use the authority in this folder, and replace the files there",

@@ -9,7 +9,7 @@ from trizone.cli.cluster_backups.commands import add_backup_commands
 from trizone.errors import CommandError
 from trizone.operator_tools.servers.cluster_secrets import make_admin, make_cluster_file
 from trizone.toolkit.client.target import add_target
-from trizone.toolkit.terminal.arguments import Parser, duration, region_name
+from trizone.toolkit.terminal.arguments import Parser, duration, folder_path, region_name
 
 
 def define_cluster(cluster: Parser) -> None:
@@ -35,7 +35,7 @@ def _add_generate(cluster: Parser) -> None:
     generate = cluster.add_subcommand("generate", "write each server's settings, certificates and units", _generate)
     generate.add_argument("file", type=Path, metavar="FILE", help="the TOML file that lists the zones and servers")
     generate.add_argument(
-        "--directory", type=Path, metavar="DIR", help="write to this folder (default: FILE without its suffix)"
+        "--directory", type=folder_path, metavar="DIR", help="write to this folder (default: FILE without its suffix)"
     )
     generate.add_argument(
         "--decommissioned",

@@ -6,12 +6,11 @@ import argparse
 import json
 import sys
 from dataclasses import asdict
-from pathlib import Path
 
 from trizone.errors import CommandError
 from trizone.toolkit.client import client_for
 from trizone.toolkit.client.target import DATA_DEFAULT, add_target
-from trizone.toolkit.terminal.arguments import Parser, duration
+from trizone.toolkit.terminal.arguments import Parser, duration, folder_path
 
 
 def define_node(node: Parser) -> None:
@@ -72,7 +71,7 @@ def _add_recover(node: Parser) -> None:
     recover.add_argument("node", metavar="NODE", help="the node's name")
     recover.add_argument(
         "--data",
-        type=Path,
+        type=folder_path,
         metavar="DIR",
         default=DATA_DEFAULT,
         help="find the node in this data directory of trizone up",

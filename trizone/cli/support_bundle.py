@@ -39,6 +39,8 @@ def define_support_bundle(command: Parser) -> None:
 
 def _output(text: str) -> Path:
     """Return the path. `Path` would drop a final slash, and so make a file of a missing folder."""
+    if text == "-":
+        raise argparse.ArgumentTypeError("a bundle cannot go to standard output; name a file or a folder")
     if text.endswith("/") and not Path(text).is_dir():
         raise argparse.ArgumentTypeError(f"there is no folder {text!r}")
     return Path(text)

@@ -12,7 +12,7 @@ from typing import Any
 
 from trizone.cli.stacks.commands import add_template_options
 from trizone.toolkit.client.target import add_target, parse_endpoint
-from trizone.toolkit.terminal.arguments import Parser, number_between, positive_number
+from trizone.toolkit.terminal.arguments import Parser, folder_path, number_between, positive_number
 
 _MAPPING_OPTIONS: dict[str, dict[str, Any]] = {
     "--starting-position": {
@@ -113,14 +113,14 @@ def _add_run(run: argparse.ArgumentParser) -> None:
     add("--stack", type=Path, metavar="FILE", help="run the handlers of this deployed template instead (default: none)")
     add(
         "--folder",
-        type=Path,
+        type=folder_path,
         default=Path(),
         metavar="DIR",
         help="find the handler's code in this folder (default: the current one)",
     )
     add(
         "--layer",
-        type=Path,
+        type=folder_path,
         action="append",
         default=[],
         metavar="DIR",
