@@ -15,6 +15,7 @@ from tests.support.waiting import eventually
 from trizone.toolkit.local.discovery import find_directory
 
 PROMPT = EDITING_BEGINS
+ANY_ZONE = "(?<=us-east-1)[abc]"
 UP = "\x1b[A"
 CTRL_C = "\x03"
 CTRL_D = "\x04"
@@ -94,7 +95,7 @@ def test_the_demos_own_hints_lead_through_a_failover(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     with in_terminal(trizone_command("demo"), {"HOME": str(tmp_path)}) as terminal:
         greeting, folder, pids = started_demo(terminal)
-        assert_shown(blocks(page("docs/using/sql.md", "Try it"), "text")[0], greeting)
+        assert_shown(blocks(page("docs/using/sql.md", "Try it"), "text")[0], greeting, ANY_ZONE)
         query, locate, kill, again, status = re.findall(r"^   (\S.*)", greeting, re.MULTILINE)
         node = kill.split()[1]
         assert "Customer 1" in answer(terminal, query)
@@ -139,4 +140,4 @@ def test_the_pages_transcripts_are_real(path):
             actual = answer(terminal, kill if line.startswith("\\kill") else line)
             if line.startswith("\\locate"):  # any zone may lead, and positions count elections
                 shown, actual = (re.sub(r"leader|follower|(?<= )\d+(?!\S)", "#", each) for each in (shown, actual))
-            assert_shown(shown, actual)
+            assert_shown(shown, actual, ANY_ZONE)
