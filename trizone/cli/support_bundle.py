@@ -9,7 +9,7 @@ from typing import Final
 from trizone.errors import CommandError
 from trizone.toolkit.client import client_for
 from trizone.toolkit.client.target import add_target, parse_endpoint
-from trizone.toolkit.terminal.arguments import Parser, positive_number
+from trizone.toolkit.terminal.arguments import Parser, folder_path, positive_number
 from trizone.toolkit.terminal.progress import print_progress, warn
 from trizone.toolkit.terminal.text import counted, printable
 
@@ -39,11 +39,9 @@ def define_support_bundle(command: Parser) -> None:
 
 def _output(text: str) -> Path:
     """Return the path. `Path` would drop a final slash, and so make a file of a missing folder."""
-    if text == "-":
-        raise argparse.ArgumentTypeError("a bundle cannot go to standard output; name a file or a folder")
     if text.endswith("/") and not Path(text).is_dir():
         raise argparse.ArgumentTypeError(f"there is no folder {text!r}")
-    return Path(text)
+    return folder_path(text)
 
 
 def _write(arguments: argparse.Namespace) -> None:

@@ -97,9 +97,10 @@ class FileSource:
         source = self._source
         findings = Findings()
         rows: defaultdict[str, list[FileRow]] = defaultdict(list)
-        if source.name or source.parameters or source.stage or source.cdk_stack or source.sam_env is not None:
-            options = "--name, --parameter, --stage, --cdk-stack or --sam-env"
-            raise CommandError(f"{self._path} is no template, so it takes no {options}.")
+        if source.name or source.parameters or source.stage or source.cdk_stack:
+            raise CommandError(f"{self._path} is no template, so it takes no name, parameter or stage.")
+        if source.sam_env is not None:
+            self._report(f"{self._path} is no template, so --sam-env is not used.")
         errors: list[FileRow] = []
         with self._path.open("rb") as file:
             for row in file_rows(file, "DYNAMODB_JSON", ImportOptions(), findings, (), {}):

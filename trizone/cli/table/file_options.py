@@ -34,12 +34,7 @@ def add_file_commands(table: Parser) -> None:
 
 
 def _export_folder(text: str) -> Path:
-    if text == "-":
-        raise argparse.ArgumentTypeError(
-            "an export is a folder, not standard output; to print a table's items, "
-            "run trizone sql -e 'SELECT * FROM orders' --format typed-json with its name"
-        )
-    return Path(text)
+    return folder_path(text, "To print a table's items, use trizone sql -e 'SELECT * FROM NAME' --format typed-json")
 
 
 def _export(arguments: argparse.Namespace) -> None:

@@ -11,7 +11,7 @@ from urllib.parse import urlsplit
 from trizone.cluster.runtime.image import container_port
 from trizone.errors import RefusedError, SetupError
 from trizone.toolkit.local.ports import HOST
-from trizone.toolkit.terminal.arguments import number_between
+from trizone.toolkit.terminal.arguments import folder_path, number_between
 
 DATA_DEFAULT = Path("data")
 
@@ -67,7 +67,7 @@ def add_target(
     command.set_defaults(config=[], url=None)
     group = command.add_argument_group("choosing the cluster")
     group.add_argument(
-        "--data", type=Path, metavar="DIR", default=DATA_DEFAULT, help="use the cluster in this data directory"
+        "--data", type=folder_path, metavar="DIR", default=DATA_DEFAULT, help="use the cluster in this data directory"
     )
     others = group.add_mutually_exclusive_group()
     others.add_argument("--port", type=number_between(1, 65_535), help="use the one at this local port instead")

@@ -176,10 +176,10 @@ def duration(text: str) -> float:
     raise argparse.ArgumentTypeError(f"{text!r} is not a time, such as 90, 15m, 2h or 30d")
 
 
-def folder_path(text: str) -> Path:
-    """Parse an argument that names a folder. "-" usually means a standard stream, so it makes no folder."""
+def folder_path(text: str, advice: str = "Write ./- if you mean that.") -> Path:
+    """Parse an argument that names a folder or file. Warn of "-", which elsewhere means a standard stream."""
     if text == "-":
-        raise argparse.ArgumentTypeError("a folder cannot be standard input or output; write ./- for one of that name")
+        print(f'Warning: "-" is taken as a name, not as standard input or output. {advice}', file=sys.stderr)
     return Path(text)
 
 

@@ -147,14 +147,17 @@ def test_a_template_takes_parameters(init):
         (SCHEMA | {"AttributeDefinitions": []}, (), "is not valid"),
         (model(), ("--table", "library"), "Give either"),
         (model(), ("--stage", "dev"), "is no template"),
-        (model(), ("--sam-env", "prod"), "is no template"),
-        (SCHEMA, ("--sam-env", "prod"), "is no template"),
         (None, ("no-such-file",), "cannot be read"),
     ],
     ids=lambda value: str(value)[:30],
 )
 def test_bad_sources_are_refused(init, source, words, text):
     assert text in init(source, *words, code=2)[1]
+
+
+@pytest.mark.parametrize("source", [model(), SCHEMA], ids=["model", "schema"])
+def test_an_unused_sam_environment_gets_a_warning(init, source):
+    assert "--sam-env is not used" in init(source, "--sam-env", "prod")[1]
 
 
 def test_a_file_is_replaced_only_with_force_and_passes_the_check(init, tmp_path):
