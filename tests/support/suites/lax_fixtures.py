@@ -39,6 +39,9 @@ def case(request):
 
 def test_the_index_returns_what_motos_would(case):
     table, expected = case
+    assert table.global_secondary_indexes[0]["Projection"].get("NonKeyAttributes") == (
+        MANY if expected is LISTED else None
+    )
     table.put_item(Item=ITEM)
     assert table.scan(IndexName="owners")["Items"] == [expected]
 

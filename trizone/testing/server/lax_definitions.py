@@ -61,7 +61,7 @@ class LaxDefinitions:
 
     async def _apply(self, tenant: Tenant, refused: HttpRequest, repair: Repair) -> HttpResponse:
         """Send the repair's requests until one fails, and return the last answer. Raises ApiError."""
-        from trizone.testing.server.repaired_indexes import set_projections, wait_for_indexes
+        from trizone.testing.server.repaired_indexes import set_projections, show_projections, wait_for_indexes
 
         name = _table_name(repair.requests[0])
         if not _is_create(refused):
@@ -77,6 +77,8 @@ class LaxDefinitions:
                 await wait_for_indexes(tenant, name)  # in moto they are ready at once, and the next change needs that
         if repair.projections:
             await set_projections(tenant, name, repair.projections, is_new=_is_create(refused))
+            if not answer.is_compressed:
+                answer.body = show_projections(answer.body, repair.projections)
         return answer
 
     def _note(self, request: HttpRequest, body: dict[str, Any], repair: Repair) -> None:

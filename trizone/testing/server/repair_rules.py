@@ -312,7 +312,7 @@ def _table_units(draft: _Draft) -> Json:
 
 def _capacity_bounds(draft: _Draft) -> Iterator[str]:
     for owner, members in draft.owners():
-        throughput = members.get("ProvisionedThroughput")
+        throughput = members.get("ProvisionedThroughput", {})
         for name in _UNITS if throughput else ():
             given = throughput[name]
             throughput[name] = _within_bounds(given)
@@ -398,10 +398,10 @@ def _single_changes(body: Json) -> list[Json]:
         check_changes(body)
         if len(creates_or_deletes(body)) == 1:
             return [body]
-    shared = {name: body[name] for name in ("TableName", "AttributeDefinitions") if name in body}
+    shared: Json = {name: body[name] for name in ("TableName", "AttributeDefinitions") if name in body}
     others = {name: value for name, value in body.items() if name not in (*shared, UPDATES)}
-    billing = {name: others.pop(name) for name in ("BillingMode", "ProvisionedThroughput") if name in others}
-    changes = [billing, *({name: value} for name, value in others.items())]
+    billing: Json = {name: others.pop(name) for name in ("BillingMode", "ProvisionedThroughput") if name in others}
+    changes: list[Json] = [billing, *({name: value} for name, value in others.items())]
     changes += [{UPDATES: [update]} for update in body[UPDATES]]
     return [shared | change for change in changes if change]
 

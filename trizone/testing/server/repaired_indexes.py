@@ -9,6 +9,7 @@ import asyncio
 from collections.abc import Mapping
 from typing import Final
 
+import orjson
 from msgspec.structs import replace
 
 from trizone.dynamo.errors import unavailable
@@ -53,6 +54,16 @@ async def set_projections(tenant: Tenant, name: str, projections: Mapping[str, l
         if index.name in projections:
             await _set_index(tenant, name, index.name, None)
             await _set_index(tenant, name, index.name, replace(projected(index), table=0, status="CREATING"))
+
+
+def show_projections(reply: bytes, projections: Mapping[str, list[str]]) -> bytes:
+    """Return the reply to the repaired request, with the projections that its indexes have got since."""
+    members = orjson.loads(reply)
+    table = members["TableDescription"]
+    for index in (*table.get("GlobalSecondaryIndexes", ()), *table.get("LocalSecondaryIndexes", ())):
+        if attributes := projections.get(index["IndexName"]):
+            index["Projection"] = {"ProjectionType": "INCLUDE", "NonKeyAttributes": attributes}
+    return orjson.dumps(members)
 
 
 async def _set_index(tenant: Tenant, name: str, index_name: str, index: Index | None) -> None:
