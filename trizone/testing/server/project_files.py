@@ -15,6 +15,8 @@ from trizone.toolkit.local.tox_settings import TOX_FILES, read_beginning
 PYTEST_FILES: Final = ("pytest.ini", ".pytest.ini", "pytest.toml", ".pytest.toml", *TOX_FILES)
 FOLDERS_MAX: Final = 500
 """The search goes level by level. It stops here, so that a command in a large tree starts as soon as in a small one."""
+ENTRIES_MAX: Final = 1_000
+"""For one folder. A larger one holds data."""
 _SKIPPED: Final = frozenset(("node_modules", "site-packages", "__pycache__"))
 _WORD: Final = re.compile(r"""[^\s;&|()"']+""")
 
@@ -22,16 +24,16 @@ _WORD: Final = re.compile(r"""[^\s;&|()"']+""")
 def project_configurations(
     command: Sequence[str], environment: Mapping[str, str], names: Sequence[str] = TOX_FILES
 ) -> Iterator[str]:
-    """Yield the files that the command names, and those with these names in the folders that it names.
+    """Return the texts of the files that the command names, and of those with these `names` in its folders.
 
     Unless the command is tox itself, it may change its folder, so those below the current one follow.
     """
-    places = _named_places(command, environment)
+    files = []
+    for place in _named_places(command, environment):
+        files += [os.path.join(place, name) for name in names] if os.path.isdir(place) else [place]
     if command and os.path.basename(command[0]) != "tox":
-        places += islice(_folders_below(os.curdir), FOLDERS_MAX)
-    for place in dict.fromkeys(places):
-        files = [os.path.join(place, name) for name in names] if os.path.isdir(place) else [place]
-        yield from filter(None, map(read_beginning, files))
+        files += _files_below(os.curdir, names)
+    return filter(None, map(read_beginning, dict.fromkeys(files)))
 
 
 def _named_places(command: Sequence[str], environment: Mapping[str, str]) -> list[str]:
@@ -43,12 +45,14 @@ def _named_places(command: Sequence[str], environment: Mapping[str, str]) -> lis
     return [each for each in (environment.get("TOX_CONFIG_FILE"), *after_option, *named) if each]
 
 
-def _folders_below(top: str) -> Iterator[str]:
-    """Yield the folder, and then those below it, except hidden ones, links and installed packages."""
+def _files_below(top: str, names: Sequence[str]) -> Iterator[str]:
+    """Yield the files with these names in and below the folder. It skips hidden folders, links and packages."""
     waiting = deque([top])
-    while waiting:
-        folder = waiting.popleft()
-        yield folder
-        with suppress(OSError), os.scandir(folder) as entries:
-            found = [each for each in islice(entries, FOLDERS_MAX * 4) if each.is_dir(follow_symlinks=False)]
-            waiting += sorted(each.path for each in found if each.name not in _SKIPPED and each.name[0] != ".")
+    for _ in range(FOLDERS_MAX):
+        if not waiting:
+            return
+        with suppress(OSError), os.scandir(waiting.popleft()) as listing:
+            entries = list(islice(listing, ENTRIES_MAX))
+            yield from (each.path for each in entries if each.name in names)
+            folders = [each for each in entries if each.is_dir(follow_symlinks=False)]
+            waiting += sorted(each.path for each in folders if each.name not in _SKIPPED and each.name[0] != ".")
