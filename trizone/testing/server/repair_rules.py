@@ -1,6 +1,6 @@
 """Corrects the table definitions that moto accepts and DynamoDB refuses. Pure.
 
-Each rule changes a `_Draft` so that the table behaves as it does in moto 5, and yields what it has changed, worded as
+Each rule changes a `_Definition` so that the table behaves as it does in moto 5, and yields what it has changed, worded as
 advice to the fixture's author. No rule changes a definition that DynamoDB accepts, or cures a fault for which moto
 refuses it too. tests/support/suites/lax_definitions.py sends generated definitions to both.
 """
@@ -45,7 +45,7 @@ class Repair(NamedTuple):
 
 
 @dataclass
-class _Draft:
+class _Definition:
     """A request under repair. `table` is the one that an UpdateTable changes, and None for a CreateTable."""
 
     body: Json
@@ -80,7 +80,7 @@ class _Draft:
             yield _named(index), index
 
 
-_Rule: TypeAlias = Callable[[_Draft], Iterator[str]]
+_Rule: TypeAlias = Callable[[_Definition], Iterator[str]]
 
 
 def repaired(request: object, table: Table | None = None, *, was_busy: bool = False) -> Repair | None:
@@ -89,7 +89,7 @@ def repaired(request: object, table: Table | None = None, *, was_busy: bool = Fa
     `was_busy` says that the request was refused for an index under way. In moto, each is ready at once.
     """
     with suppress(LookupError, TypeError, AttributeError):  # a missing or mistyped member, on which moto fails too
-        draft = _Draft(_without_nulls(request), table)
+        draft = _Definition(_without_nulls(request), table)
         used = draft.key_names
         rules = CREATE_RULES if table is None else UPDATE_RULES
         corrections = [correction for rule in rules for correction in rule(draft)]
@@ -128,7 +128,7 @@ def _set_list(body: Json, member: str, elements: list[Json]) -> None:
         del body[member]
 
 
-def _undefine(draft: _Draft, names: set[str]) -> None:
+def _undefine(draft: _Definition, names: set[str]) -> None:
     """Remove the definitions of attributes that the rules have taken out of all keys."""
     if names and "AttributeDefinitions" in draft.body:
         definitions = draft.body["AttributeDefinitions"]
@@ -138,7 +138,7 @@ def _undefine(draft: _Draft, names: set[str]) -> None:
 # --- attributes and keys ---
 
 
-def _attribute_types(draft: _Draft) -> Iterator[str]:
+def _attribute_types(draft: _Definition) -> Iterator[str]:
     """Replace an unknown AttributeType. moto takes any text, and compares it with no value of an index's key."""
     for definition in draft.body.get("AttributeDefinitions", ()):
         given = definition["AttributeType"]
@@ -148,7 +148,7 @@ def _attribute_types(draft: _Draft) -> Iterator[str]:
             yield f"give the attribute {name} the AttributeType {definition['AttributeType']} instead of {given}"
 
 
-def _definitions_of_new_keys(draft: _Draft) -> Iterator[str]:
+def _definitions_of_new_keys(draft: _Definition) -> Iterator[str]:
     """Define each key of a new index once, with the type that the table has for it. moto checks none of this."""
     known = draft.table.attribute_types if draft.table else {}
     definitions = draft.body.get("AttributeDefinitions", ())
@@ -164,14 +164,14 @@ def _definitions_of_new_keys(draft: _Draft) -> Iterator[str]:
         draft.body["AttributeDefinitions"] = [{"AttributeName": name, "AttributeType": types[name]} for name in types]
 
 
-def _table_keys(draft: _Draft) -> Iterator[str]:
+def _table_keys(draft: _Definition) -> Iterator[str]:
     """Give the table one HASH key, and then at most one RANGE key. Of two HASH keys, moto uses only the last."""
     hashes, ranges = _keys_by_type(draft.body)
     if len(draft.body["KeySchema"]) <= 2:
         yield from _with_keys("the table", draft.body, hashes[-1:], ranges)
 
 
-def _key_types(draft: _Draft) -> Iterator[str]:
+def _key_types(draft: _Definition) -> Iterator[str]:
     """Replace an unknown KeyType, which moto accepts only in an UpdateTable."""
     for index in draft.global_indexes:
         for at, element in enumerate(index["KeySchema"]):
@@ -181,7 +181,7 @@ def _key_types(draft: _Draft) -> Iterator[str]:
                 yield f"give {_named(index)} the KeyType {element['KeyType']} instead of {given}"
 
 
-def _index_keys(draft: _Draft) -> Iterator[str]:
+def _index_keys(draft: _Definition) -> Iterator[str]:
     """Put HASH keys first, and name each attribute once. moto goes by the KeyType, whatever the order."""
     for index in draft.global_indexes:
         yield from _with_keys(_named(index), index, *_keys_by_type(index))
@@ -210,7 +210,7 @@ def _with_keys(owner: str, keyed: Json, hashes: list[str], ranges: list[str]) ->
 # --- indexes ---
 
 
-def _index_names(draft: _Draft) -> Iterator[str]:
+def _index_names(draft: _Definition) -> Iterator[str]:
     """Keep the last of several indexes with one name, local ones after global ones, as moto's queries do."""
     last = {index["IndexName"]: index for index in draft.indexes}
     hidden = [index["IndexName"] for index in draft.indexes if index is not last[index["IndexName"]]]
@@ -221,7 +221,7 @@ def _index_names(draft: _Draft) -> Iterator[str]:
             _set_list(draft.body, member, [each for each in indexes if each is last[each["IndexName"]]])
 
 
-def _local_indexes(draft: _Draft) -> Iterator[str]:
+def _local_indexes(draft: _Definition) -> Iterator[str]:
     """Make a local index global if its keys or its number forbid it. moto queries both kinds alike."""
     table_keys = _names(draft.body)
     kept: list[Json] = []
@@ -238,7 +238,7 @@ def _local_indexes(draft: _Draft) -> Iterator[str]:
         _set_list(draft.body, LOCAL, kept)
 
 
-def _projections(draft: _Draft) -> Iterator[str]:
+def _projections(draft: _Definition) -> Iterator[str]:
     """Spell out what moto returns: all attributes for a missing or unknown type, and only keys for an empty INCLUDE."""
     for index in draft.indexes:
         projection = index["Projection"]
@@ -258,7 +258,7 @@ def _projections(draft: _Draft) -> Iterator[str]:
             yield f"list each of the NonKeyAttributes of {_named(index)} once"
 
 
-def _long_projections(draft: _Draft) -> Iterator[str]:
+def _long_projections(draft: _Definition) -> Iterator[str]:
     """Take the NonKeyAttributes that exceed a limit out of the request. moto has no limit."""
     room = PROJECTED_ATTRIBUTES_MAX
     if draft.table is not None:
@@ -276,7 +276,7 @@ def _long_projections(draft: _Draft) -> Iterator[str]:
         yield f"give {_named(index)} the ProjectionType ALL, or {limit}"
 
 
-def _vector_indexes(draft: _Draft) -> Iterator[str]:
+def _vector_indexes(draft: _Definition) -> Iterator[str]:
     if draft.body.get("VectorIndexes") == []:
         del draft.body["VectorIndexes"]
         yield "remove the empty list VectorIndexes"
@@ -285,7 +285,7 @@ def _vector_indexes(draft: _Draft) -> Iterator[str]:
 # --- capacities, which moto does not enforce ---
 
 
-def _billing_mode(draft: _Draft) -> Iterator[str]:
+def _billing_mode(draft: _Definition) -> Iterator[str]:
     """Replace an unknown BillingMode, which moto takes for PROVISIONED."""
     given = draft.body.get("BillingMode", "PROVISIONED")
     if given not in ("PROVISIONED", "PAY_PER_REQUEST"):
@@ -293,7 +293,7 @@ def _billing_mode(draft: _Draft) -> Iterator[str]:
         yield f"use the BillingMode PROVISIONED instead of {given}"
 
 
-def _index_capacities(draft: _Draft) -> Iterator[str]:
+def _index_capacities(draft: _Definition) -> Iterator[str]:
     """Give ProvisionedThroughput to the global indexes of a provisioned table, and to no others."""
     for index in draft.global_indexes:
         if draft.is_on_demand and "ProvisionedThroughput" in index:
@@ -304,13 +304,13 @@ def _index_capacities(draft: _Draft) -> Iterator[str]:
             yield f"give {_named(index)} a ProvisionedThroughput, because the table is PROVISIONED"
 
 
-def _table_units(draft: _Draft) -> Json:
+def _table_units(draft: _Definition) -> Json:
     if draft.table is None or "ProvisionedThroughput" in draft.body:
         return {name: _within_bounds(draft.body["ProvisionedThroughput"][name]) for name in _UNITS}
     return dict(zip(_UNITS, (draft.table.throughput.read, draft.table.throughput.write), strict=True))
 
 
-def _capacity_bounds(draft: _Draft) -> Iterator[str]:
+def _capacity_bounds(draft: _Definition) -> Iterator[str]:
     for owner, members in draft.owners():
         throughput = members.get("ProvisionedThroughput", {})
         for name in _UNITS if throughput else ():
@@ -324,7 +324,7 @@ def _within_bounds(units: int) -> int:
     return min(max(units, 1), CAPACITY_UNITS_MAX)
 
 
-def _on_demand_maximums(draft: _Draft) -> Iterator[str]:
+def _on_demand_maximums(draft: _Definition) -> Iterator[str]:
     """Remove an OnDemandThroughput that a provisioned table has, or that is below 1. UpdateTable may set -1."""
     for owner, members in draft.owners():
         maximums = members.get("OnDemandThroughput", {})
@@ -337,7 +337,7 @@ def _on_demand_maximums(draft: _Draft) -> Iterator[str]:
 # --- other settings ---
 
 
-def _stream(draft: _Draft) -> Iterator[str]:
+def _stream(draft: _Definition) -> Iterator[str]:
     """Enable the stream if moto does, as for any StreamViewType. With an unknown one, its records have only keys."""
     given = draft.body.get("StreamSpecification")
     if given is None:
@@ -353,7 +353,7 @@ def _stream(draft: _Draft) -> Iterator[str]:
         yield "remove the StreamSpecification, which enables no stream"
 
 
-def _encryption(draft: _Draft) -> Iterator[str]:
+def _encryption(draft: _Definition) -> Iterator[str]:
     """Make the members of SSESpecification agree. Only the SSEType KMS exists, and a key needs it."""
     given = draft.body.get("SSESpecification", {})
     kind = given.get("SSEType")
@@ -371,12 +371,12 @@ def _encryption(draft: _Draft) -> Iterator[str]:
         yield "give the SSESpecification the SSEType KMS"
 
 
-def _table_class(draft: _Draft) -> Iterator[str]:
+def _table_class(draft: _Definition) -> Iterator[str]:
     if draft.body.get("TableClass", "STANDARD") not in TABLE_CLASSES:
         yield f"remove the unknown TableClass {draft.body.pop('TableClass')}"
 
 
-def _tags(draft: _Draft) -> Iterator[str]:
+def _tags(draft: _Definition) -> Iterator[str]:
     """Keep each tag that DynamoDB accepts together with those before it."""
     kept: list[Json] = []
     for tag in draft.body.get("Tags", ()):
