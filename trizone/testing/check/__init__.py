@@ -7,6 +7,7 @@ request with its reply, and a *trial* is a rerun of one test with one disturbanc
 and `session.py` leads from the options to the report. None of them knows the language under test. See
 docs/using/check.md.
 
+kinds       has one module for each kind of finding but races
 races       finds races, which need other reruns and other evidence
 recording   runs in the test server: records the exchanges, and injects the faults
 plugin      runs the check inside pytest

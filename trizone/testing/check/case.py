@@ -1,4 +1,4 @@
-"""Compares a trial with two control runs, to answer the questions of the rules in `verdicts.py`. Pure.
+"""Compares a trial with two control runs, to answer the questions of the rules in `kinds/`. Pure.
 
 A trial reruns a test with one injected fault. The controls are undisturbed runs of that test, one before the trial and
 one after it. "The call" is the test's call into the application during which the fault occurred. A function's result

@@ -13,8 +13,9 @@ from dataclasses import replace
 from itertools import count, islice
 from typing import Final, NamedTuple, TypeAlias
 
-from trizone.testing.check.candidates import Candidate, DecidingReads, aimed_by_content, candidates
+from trizone.testing.check.candidates import aimed_by_content, candidates
 from trizone.testing.check.case import Case
+from trizone.testing.check.kinds.stale_read import DecidingReads
 from trizone.testing.check.model import (
     ONLY_ITEM,
     STUCK_BATCH,
@@ -29,7 +30,7 @@ from trizone.testing.check.races.experiments import RaceExperiments
 from trizone.testing.check.races.limits import limit_candidates
 from trizone.testing.check.races.rivals import KnownWrites
 from trizone.testing.check.races.windows import race_candidates
-from trizone.testing.check.targets import CallRoute, CallRoutes, SiteTarget, WaitingTrial, grouped
+from trizone.testing.check.targets import CallRoute, CallRoutes, Candidate, SiteTarget, WaitingTrial, grouped
 from trizone.testing.check.verdicts import judge
 
 KEPT_TRIALS: Final = 6

@@ -17,6 +17,7 @@ from pathlib import Path
 from typing import Final, NamedTuple
 
 from trizone.testing.check.baseline import Baseline
+from trizone.testing.check.kinds.registry import FINDING_KINDS
 from trizone.testing.check.model import KINDS, CallSite, Kind, Trial
 from trizone.testing.check.report import CheckReport, KeptSite, json_form, text_lines
 from trizone.testing.check.sarif import sarif_form
@@ -64,8 +65,8 @@ class CheckSession:
     def run(self, runner: Runner, on_progress: Callable[[int, int], None]) -> None:
         """Check the sites that are selected and not accepted."""
         self._request_lines = set(map(str, self.search.sites))
-        self._routes.blame_callers_of_shared_reads()
-        self._routes.widen_shared_transactions()
+        for kind, rules in FINDING_KINDS.items():
+            rules.move_blame([each for each in self._routes.active if each.kind == kind])
         listed = set(self._baseline.take_certain(self._routes.active))
         selected = [each for each in self._routes.active if self._is_selected(each, each.depth_max)]
         commented = {route: place for route in selected if (place := self._commented_place(route))}

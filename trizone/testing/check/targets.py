@@ -12,12 +12,25 @@ from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field, replace
 from typing import Final, NamedTuple
 
-from trizone.testing.check.candidates import Candidate
-from trizone.testing.check.model import CallSite, Exchange, Kind, SiteFinding, Trial
+from trizone.testing.check.model import CALLERS_MAX, CallSite, Exchange, Kind, SiteFinding, Trial
 
 POSSIBLE: Final = 0
 NEEDLESS_ERROR: Final = 1
 WRONG_DATA: Final = 2
+
+
+class Candidate(NamedTuple):
+    """A trial, which is more promising the higher its `score`, or the `reason` why the `exchange` allows none."""
+
+    kind: Kind
+    exchange: Exchange
+    trial: Trial | None = None
+    score: int = 0
+    reason: str = ""
+    depth: int = 0
+    """The position in the request's stack of the line to blame, as far as that is known before a trial."""
+    depth_max: int = CALLERS_MAX
+    """How far outwards the blame may move, if inner functions turn out to be wrappers."""
 
 
 class WaitingTrial(NamedTuple):
@@ -133,28 +146,6 @@ class CallRoutes:
             for depth in range(other.depth + 1, min(wrappers, other.depth_max) + 1):
                 if other.places[:depth] == route.places[:depth]:
                     other.depth = depth
-
-    def widen_shared_transactions(self) -> None:
-        """Let the blame for a conflict reach whoever swallows it, if several callers share the transaction."""
-        by_chooser = defaultdict[CallSite, list[CallRoute]](list)
-        for route in self.active:
-            if route.kind == "conflict":
-                by_chooser[route.places[route.depth_max]].append(route)
-        for routes in by_chooser.values():
-            if len(routes) > 1:
-                for route in routes:
-                    route.depth_max = len(route.places) - 1
-
-    def blame_callers_of_shared_reads(self) -> None:
-        """Blame a stale read on the function that relies on it, if several such functions share the read's line."""
-        by_read = defaultdict[CallSite, list[CallRoute]](list)
-        for route in self.active:
-            if route.kind == "stale-read":
-                by_read[route.places[route.depth]].append(route)
-        for routes in by_read.values():
-            if len({each.places[each.depth_max] for each in routes}) > 1:
-                for route in routes:
-                    route.depth = route.depth_max
 
 
 def grouped(routes: Iterable[CallRoute]) -> list[SiteTarget]:

@@ -10,4 +10,5 @@ limits       finds the calls that take the last place below a limit
 rivals       remembers which deletes and changes the application makes
 experiments  orders the reruns for one site
 outcomes     compares an overlapping run with a serial one
+advice       says how to fix each sort of race
 """

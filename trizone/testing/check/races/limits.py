@@ -14,9 +14,9 @@ from collections.abc import Iterator
 from heapq import nlargest
 from typing import Final, NamedTuple, TypeAlias
 
-from trizone.testing.check.candidates import Candidate
 from trizone.testing.check.model import SECOND_CALL, CallSite, Exchange, RecordedRun, SourceLine, Trial, joint_depth
 from trizone.testing.check.races.windows import CALLS_MAX, RaceWindow, calls_of, first_windows, is_parallel_write
+from trizone.testing.check.targets import Candidate
 
 REFUSAL_SCORE: Final = 1_000_000
 """More than a series can have calls, so that a refusal outweighs any length."""

@@ -11,8 +11,8 @@ from collections.abc import Iterator
 from dataclasses import replace
 from typing import Final, NamedTuple
 
-from trizone.testing.check.candidates import Candidate
 from trizone.testing.check.model import FAILED_WRITE, SECOND_CALL, CallSite, Exchange, RecordedRun, Trial, joint_depth
+from trizone.testing.check.targets import Candidate
 
 CALLS_MAX: Final = 100
 """How many calls of one test get a trial."""
