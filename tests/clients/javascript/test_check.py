@@ -2,6 +2,7 @@
 
 import json
 import shutil
+import subprocess
 
 import pytest
 
@@ -156,3 +157,20 @@ def test_concurrent_tests_snapshots_and_mocks_of_the_file_system_are_safe(folder
     assert all("The test failed" in each["evidence"] for each in checked.report["findings"])
     assert "1 call site is not checked (counter.js:" in checked.output
     assert '"plain"' in (folder / "__snapshots__/plain.test.js.snap").read_text()
+
+
+REPORTING = {
+    "jest": "--coverage --json --outputFile=results",
+    "vitest": "--reporter=junit --outputFile=results",
+}
+
+
+@pytest.mark.parametrize("runner", REPORTING)
+def test_reports_and_coverage_stay_as_the_first_run_wrote_them(folder, runner):
+    command = " ".join((*RUNNERS[runner][0], "-u", REPORTING[runner]))
+    listing = "find results coverage __snapshots__ -type f -exec cksum {} + 2>/dev/null | sort"
+    checked = check_command(folder, "sh", "-c", f"{command}; [ -f first ] || {listing} > first", project=HABITS)
+    assert checked.findings() == marked("counter.js", project=HABITS), checked.output
+    first = (folder / "first").read_text()
+    assert "results" in first
+    assert subprocess.check_output(["sh", "-c", listing], cwd=folder, text=True) == first
