@@ -1,7 +1,7 @@
 # A menu. What a line does stands in tools/, so that it can be read, tested and run without make.
 # ARGS goes to the command behind the target:  make up ARGS="--port 9000 --nodes-per-zone 2"   make unit ARGS="-k number"
 .DEFAULT_GOAL := help
-.PHONY: help up drill drill-stop test test-extended test-rotation test-full soak lint types unit property integration conformance fuzz parity test-clients test-compose test-kubernetes simulation sim sim-mutants chaos chaos-regions bench bench-peers proto generated docs clean
+.PHONY: help up drill drill-stop test test-extended test-rotation test-full soak lint types unit property integration conformance fuzz parity test-clients test-compose test-kubernetes simulation sim sim-mutants chaos chaos-regions bench bench-peers figures proto generated docs clean
 
 INSTALLED_FROM := pyproject.toml constraints.txt trizone/dynamo/_item_scan.c
 READY_TO_RUN := .venv/.ready-to-run
@@ -87,17 +87,21 @@ test-kubernetes: $(READY_TO_DEVELOP) ## the Helm chart under load, on a containe
 bench-peers: $(READY_TO_DEVELOP)   ## make bench beside other servers of the API, which it installs; writes bench/results/
 	.venv/bin/python -m bench.peers $(ARGS)
 
+figures: $(READY_TO_DEVELOP)       ## measure this version, and write the tables of the README, performance.md and sizing.md
+	.venv/bin/python -m bench.figures $(ARGS)
+
 bench: $(READY_TO_DEVELOP)         ## requests per second, latency and CPU per request
 	tools/bench $(ARGS)
 
 proto: $(READY_TO_DEVELOP)         ## generate trizone/cluster/wire/ from proto/
 	tools/proto
 
-generated: $(READY_TO_DEVELOP)     ## the tables of commands, settings and strict rules, and the alert rules for Kubernetes, from their sources
+generated: $(READY_TO_DEVELOP)     ## the tables of commands, settings, strict rules and figures, and the alert rules for Kubernetes, from their sources
 	.venv/bin/python tools/command_table.py
 	.venv/bin/python tools/configuration.py
 	.venv/bin/python tools/strict_rules.py
 	.venv/bin/python tools/kubernetes_rules.py
+	.venv/bin/python -m bench.figures --render
 
 docs: $(READY_TO_DEVELOP)          ## build the manual as a site in build/site; ARGS=serve shows it, with search
 	.venv/bin/mkdocs $(or $(ARGS),build)

@@ -128,17 +128,28 @@ def create_tables(endpoint: str, tables: int) -> list[str]:
     return names
 
 
-def measure(data: Path, tables: int) -> None:
-    """Restart the cluster, stall it and kill its leading node."""
+def measure(data: Path, tables: int) -> dict[str, float]:
+    """Restart the cluster, stall it and kill its leading node. Print the figures, and return them."""
     began = time.monotonic()
     with running_cluster(data, GATHERED) as (_, pids):
-        ready, nodes = time.monotonic() - began, Nodes(data, tables)
-        print(f"  restart: ready after {ready:.1f} s, all led {nodes.recovery():.1f} s later", flush=True)
-        print(f"  stall of all nodes: {nodes.stall():.1f} s", flush=True)
+        ready_s, nodes = time.monotonic() - began, Nodes(data, tables)
+        led_s = nodes.recovery()
+        print(f"  restart: ready after {ready_s:.1f} s, all led {led_s:.1f} s later", flush=True)
+        stall_s = nodes.stall()
+        print(f"  stall of all nodes: {stall_s:.1f} s", flush=True)
         used = cpu_seconds(pids)
         time.sleep(STEADY_SECONDS)
-        print(f"  at rest: {(cpu_seconds(pids) - used) / STEADY_SECONDS:.2f} cores, {megabytes(pids):.0f} MB")
-        print(f"  death of the leading node: {nodes.kill_leader():.1f} s", flush=True)
+        cores, memory_mib = (cpu_seconds(pids) - used) / STEADY_SECONDS, megabytes(pids)
+        print(f"  at rest: {cores:.2f} cores, {memory_mib:.0f} MB")
+        death_s = nodes.kill_leader()
+        print(f"  death of the leading node: {death_s:.1f} s", flush=True)
+    return {
+        "restart_s": ready_s + led_s,
+        "stall_s": stall_s,
+        "idle_cores": cores,
+        "memory_mib": memory_mib,
+        "death_s": death_s,
+    }
 
 
 def main() -> None:

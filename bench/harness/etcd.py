@@ -41,10 +41,15 @@ class EtcdWorkload(NamedTuple):
     messages: list[bytes]
 
 
+def installed_program() -> str | None:
+    """Return the etcd on the PATH, or else the one that `program` has installed."""
+    return shutil.which("etcd") or shutil.which("etcd", path=FOLDER / "etcd/bin")
+
+
 def program() -> str:
     """Return the etcd on the PATH, or else one that micromamba installs from conda-forge."""
     own = FOLDER / "etcd"
-    if found := shutil.which("etcd") or shutil.which("etcd", path=own / "bin"):
+    if found := installed_program():
         return found
     if not shutil.which("micromamba"):
         sys.exit("Install etcd (Debian's package is etcd-server) or micromamba, or leave etcd out of --parts.")

@@ -19,6 +19,8 @@ FOLDER = Path(".peers")
 START_S = 30.0
 PYTHON_PACKAGES = ("ministack==1.5.33", "roto-aws==0.10.1")
 NODE_PACKAGES = ("dynalite@4.0.0",)
+_ROTO = FOLDER / "venv/bin/roto-server"
+_DYNALITE_PACKAGE = FOLDER / "node_modules/dynalite"
 
 
 @dataclass(frozen=True)
@@ -53,13 +55,18 @@ PEERS = (
 )
 
 
+def are_installed() -> bool:
+    """Return whether `install` has nothing left to do."""
+    return _ROTO.exists() and _DYNALITE_PACKAGE.exists()
+
+
 def install() -> None:
     """Install the missing peers."""
     python = FOLDER / "venv"
-    if not (python / "bin" / "roto-server").exists():
+    if not _ROTO.exists():
         subprocess.run([sys.executable, "-m", "venv", str(python)], check=True)
         subprocess.run([str(python / "bin" / "pip"), "install", "-q", *PYTHON_PACKAGES], check=True)
-    if not (FOLDER / "node_modules" / "dynalite").exists():
+    if not _DYNALITE_PACKAGE.exists():
         subprocess.run(["npm", "install", "--silent", "--prefix", str(FOLDER), *NODE_PACKAGES], check=True)
 
 

@@ -80,7 +80,7 @@ class Results:
         """Write the figures, the tables and the plot under this name, with date, machine and command."""
         path.parent.mkdir(parents=True, exist_ok=True)
         date = datetime.datetime.now(datetime.UTC).isoformat(timespec="seconds")
-        machine = f"{platform.machine()}, {os.cpu_count()} cores, {platform.system()} {platform.release()}"
+        machine = f"{platform.machine()}, {os.cpu_count()} cores, {platform.system()}"
         machine += f", Python {platform.python_version()}"
         command = f'make bench-peers ARGS="{shlex.join(sys.argv[1:])}"'
         about = {"date": date, "machine": machine, "command": command}

@@ -30,7 +30,7 @@ from bench.pairs import ROOT, build, checked_out
 OURS = "this checkout"
 
 
-class _Run:
+class LatencyRun:
     """The rounds of one command. `folder` has the files to import and the probe's records."""
 
     def __init__(self, options: argparse.Namespace, folder: Path) -> None:
@@ -90,7 +90,7 @@ def _parser() -> argparse.ArgumentParser:
 
 
 def _measure_versions(sources: dict[str, Path], options: argparse.Namespace, folder: Path) -> dict[str, report.Rounds]:
-    run = _Run(options, folder)
+    run = LatencyRun(options, folder)
     found: dict[str, dict[str, list[Round]]] = {version: {} for version in sources}
     for number in range(options.rounds):
         for version in reversed(sources) if number % 2 else sources:

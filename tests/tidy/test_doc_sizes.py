@@ -4,6 +4,7 @@ import re
 
 import pytest
 
+from bench.figures.pages import BLOCK
 from tests.support.sources import ROOT
 from tools import command_table, configuration, strict_rules
 
@@ -18,7 +19,8 @@ GENERATED_TABLES = {
 
 
 def prose_words(text, generated_head=None):
-    """Count the words outside code, the targets of links, and the tables that begin with `generated_head`."""
+    """Count the words outside code, links' targets, generated figures and tables that begin with `generated_head`."""
+    text = BLOCK.sub("", text)
     text = re.sub(r"(?ms)^ *```.*?^ *```", "", text)
     if generated_head:
         text = re.sub(rf"(?m)^(?={re.escape(generated_head)})(\|.*\n)+", "", text)
@@ -42,6 +44,7 @@ def test_each_page_of_the_manual_stays_within_its_words():
     [
         "# One\n\n- two [three](#target)\n",
         "One `a b` two\n\n```sh\nc d\n```\n\nthree\n",
+        "One two\n\n<!-- figures: data -->\na b\n<!-- end of figures -->\n\nthree\n",
         "| made |\n| --- |\n| a b |\n\n| one |\n| --- |\n| two three |\n",
     ],
 )

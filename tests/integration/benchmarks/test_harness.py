@@ -99,7 +99,7 @@ def test_a_comparison_is_written_as_tables_plot_and_figures(tmp_path: Path) -> N
         results.add("ours", {"put": ours, "transaction": 50})
         results.add("another", {"put": another, "transaction": 0})
     results.write(tmp_path / "peers")
-    lines = (tmp_path / "peers.md").read_text().splitlines()
+    lines = (tmp_path / "peers").with_suffix(".md").read_text().splitlines()
     assert "| put | 3,000 (2,000 to 9,000) | 2,000 (1,000 to 2,000) |" in lines
     assert "| transaction | 50.0 (50.0 to 50.0) | – |" in lines
     assert lines[-4] == "| ratio of requests a second | ours / another |"
