@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 import time
 from collections.abc import Iterator
 from contextlib import suppress
@@ -12,10 +11,9 @@ from typing import Any, Final
 from trizone.api.partiql.parse import Parsed, parse
 from trizone.api.partiql.planning import plan_select
 from trizone.api.partiql.statements import Select, TableReference, source_of
-from trizone.api.partiql.words import RESERVED
 from trizone.cli.shell.schema import SAMPLE_ITEMS, Names
-from trizone.cli.shell.script import without_text
-from trizone.cluster.runtime.text_files import closest, pasted_advice, suggestion
+from trizone.cli.shell.syntax_advice import syntax_advice
+from trizone.cluster.runtime.text_files import closest, suggestion
 from trizone.dynamo.definition.spec import TableSpec
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.values import Item
@@ -90,16 +88,7 @@ class Execution:
             return f"{sentence} {IN_DOUBT}"
         if error.type != "ValidationException" or self._parsed is not None:
             return sentence
-        words = without_text(self._text)
-        if advice := pasted_advice(self._text if self._text.startswith("```") else words):
-            return f"{sentence} To correct it, {advice}."
-        if re.search(r"\blimit\s+[0-9]+\s*$", words, re.IGNORECASE):
-            return f"{sentence} DynamoDB has no LIMIT: press q after a page, or pipe the output to head."
-        if re.match(r"(create|drop|alter)\b", words, re.IGNORECASE):
-            return f"{sentence} PartiQL changes only items: see \\create in \\help, and trizone table delete."
-        if reserved := [word for word in re.findall(r"\w+", words) if word.lower() in RESERVED]:
-            return f'{sentence} {reserved[0]} is a reserved word; as a name, write "{reserved[0]}".'
-        return sentence
+        return f"{sentence} {syntax_advice(self._text)}".rstrip()
 
     @cached_property
     def _spec(self) -> TableSpec | None:
@@ -150,4 +139,4 @@ class Execution:
 def described(error: ApiError) -> str:
     """Return an error's type and message as a sentence, with advice if credentials are missing."""
     advice = " Set AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_REGION." if error.type in UNSIGNED else ""
-    return f"{error.type}: {error.message.rstrip('. ')}.{advice}"
+    return f"{error.type}: {error.message.rstrip('.: ')}.{advice}"

@@ -1,0 +1,29 @@
+"""Names the usual mistakes in a statement that does not parse, where DynamoDB's message says little. Pure."""
+
+from __future__ import annotations
+
+import re
+
+from trizone.api.partiql.words import RESERVED
+from trizone.cli.shell.script import without_text
+from trizone.cluster.runtime.text_files import pasted_advice
+
+
+def syntax_advice(statement: str) -> str:
+    """Return a sentence on the likely mistake, or "" if none is found."""
+    words = without_text(statement)
+    if advice := pasted_advice(statement if statement.startswith("```") else words):
+        return f"To correct it, {advice}."
+    if stray := re.search(r"[^ -~\t\r\n]|[#\\]", words):
+        return f"The character {stray[0]!r} may stand only inside quotes."
+    if re.search(r"\blimit\s+[0-9]+\s*$", words, re.IGNORECASE):
+        return "DynamoDB has no LIMIT: press q after a page, or pipe the output to head."
+    if re.match(r"(create|drop|alter)\b", words, re.IGNORECASE):
+        return "PartiQL changes only items: see \\create in \\help, and trizone table delete."
+    if re.match(r"insert\b", words, re.IGNORECASE):
+        return "An item is written as in INSERT INTO shop VALUE {'PK': 'a', 'price': 1}, with single quotes."
+    if hyphenated := re.search(r"\b(?:from|update)\s+(\w+-[\w-]*)", words, re.IGNORECASE):
+        return f'A name with a hyphen needs quotes: write "{hyphenated[1]}".'
+    if reserved := [word for word in re.findall(r"\w+", words) if word.lower() in RESERVED]:
+        return f'{reserved[0]} is a reserved word; as a name, write "{reserved[0]}".'
+    return ""
