@@ -1,7 +1,7 @@
 """Corrects the table definitions that moto accepts and DynamoDB refuses. Pure.
 
-Each rule changes a `_Definition` so that the table behaves as it does in moto 5, and yields what it has changed, worded as
-advice to the fixture's author. No rule changes a definition that DynamoDB accepts, or cures a fault for which moto
+Each rule changes a `_Definition` so that the table behaves as it does in moto 5, and yields what it has changed, worded
+as advice to the fixture's author. No rule changes a definition that DynamoDB accepts, or cures a fault for which moto
 refuses it too. tests/support/suites/lax_definitions.py sends generated definitions to both.
 """
 
