@@ -53,7 +53,7 @@ _PACKAGE_FILES: Final = ("index", "__init__")
 _JAVASCRIPT_SUFFIXES: Final = (".js", ".cjs", ".mjs", ".jsx", ".ts", ".cts", ".mts", ".tsx")
 
 
-class _Import(NamedTuple):
+class _ModulePath(NamedTuple):
     """A module's path. Unless it `is_from_root`, its beginning is unknown, as with an alias or a search path."""
 
     parts: tuple[str, ...]
@@ -68,7 +68,7 @@ class Language(NamedTuple):
     """The suffixes of a language's files, and a function that gives a file's imports from its path and text."""
 
     suffixes: tuple[str, ...]
-    imports: Callable[[str, str], Iterator[_Import]]
+    imports: Callable[[str, str], Iterator[_ModulePath]]
 
 
 class HelperModules:
@@ -150,7 +150,7 @@ def _module_of(path: str) -> tuple[str, ...]:
     return parts[:-1] if len(parts) > 1 and parts[-1] in _PACKAGE_FILES else parts
 
 
-def _python_imports(file: str, text: str) -> Iterator[_Import]:
+def _python_imports(file: str, text: str) -> Iterator[_ModulePath]:
     """Yield each module that an import statement may load, including its packages."""
     try:
         with warnings.catch_warnings():
@@ -164,17 +164,17 @@ def _python_imports(file: str, text: str) -> Iterator[_Import]:
             base = PurePath(file).parts[:-level] if level else ()
             for each in node.names:
                 dotted = ".".join(filter(None, (getattr(node, "module", None), each.name))).split(".")
-                yield from (_Import((*base, *dotted[: end + 1]), level > 0) for end in range(len(dotted)))
+                yield from (_ModulePath((*base, *dotted[: end + 1]), level > 0) for end in range(len(dotted)))
 
 
-def _javascript_imports(file: str, text: str) -> Iterator[_Import]:
+def _javascript_imports(file: str, text: str) -> Iterator[_ModulePath]:
     """Yield what a file imports or requires. The first part of "@/db" or "@app/db" may be an alias of any folder."""
     for specifier in _SPECIFIER.findall(text):
         if specifier.startswith("."):
-            yield _Import(_module_of(os.path.normpath(os.path.join(os.path.dirname(file), specifier))), True)
+            yield _ModulePath(_module_of(os.path.normpath(os.path.join(os.path.dirname(file), specifier))), True)
         elif parts := _module_of(specifier):
-            yield _Import(parts)
-            yield _Import(parts[1:] or (parts[0].lstrip("@~#$"),))
+            yield _ModulePath(parts)
+            yield _ModulePath(parts[1:] or (parts[0].lstrip("@~#$"),))
 
 
 PYTHON: Final = Language((".py",), _python_imports)
