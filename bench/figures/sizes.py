@@ -30,16 +30,16 @@ class Size:
 FULL = Size(
     rounds=3,
     connections=64,
-    rate_s=1.5,
+    rate_s=1,
     arrivals_per_second=200,
     activity_s=5,
-    job_megabytes=40,
+    job_megabytes=25,
     failover_s=4,
-    tables=300,
-    data_gigabytes=0.1,
+    tables=100,
+    data_gigabytes=0.05,
     rest_s=20,
     cold_items=150_000,
-    cold_load_s=4,
+    cold_load_s=3,
 )
 """Chosen so that a run takes under half an hour on two slow cores."""
 TINY = Size(
