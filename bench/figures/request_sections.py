@@ -14,19 +14,21 @@ from bench.harness.modes import MODES
 from bench.harness.results import Results
 
 GET, PUT = "get strong", "put 1 KB"
-COMPARED = (GET, "query of 20", "nested: scan, range filter", PUT, "batch of 25", "transact 2", peers.INDEXED)
-OWN = (*COMPARED, "get eventual", "update ADD")
+READS = (GET, "query of 20", "nested: scan, range filter")
+WRITES = (PUT, "batch of 25", "transact 2", peers.INDEXED)
+COMPARED = (*READS, *WRITES)
+OWN = ("get eventual", *READS, "update ADD", *WRITES)
+"""Heavy writes come last, so that the upkeep which they leave behind does not count for lighter requests."""
 EMULATORS = {"dynalite memory": "dynalite@", "roto memory": "roto-aws=="}
 """With the prefix of each one's pinned package."""
 
 
 def measure_requests(size: Size) -> Figures:
     """Measure rate, CPU and latency in both modes. A column is named by its mode and figure."""
-    options = _options(size)
     loaded, alone = Results("", ()), Results("", ())
     with peers.running(dict.fromkeys(peers.NAME_BY_MODE.values(), ())) as servers:
-        peers.compare(loaded, servers, OWN, options)
         peers.compare(alone, servers, (GET, PUT), _options(size, connections=1))
+        peers.compare(loaded, servers, OWN, _options(size))
     figures = Figures(notes=loaded.warnings + alone.warnings)
     _add_costs(figures, loaded, "")
     _add_costs(figures, alone, ", 1 connection")
