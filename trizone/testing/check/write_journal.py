@@ -3,15 +3,20 @@
 A process of the rerun notes each path's state just before it first changes that path. Only those paths are put back, so
 the user may edit other files during a check. The notes are files, because a rerun can have many processes:
 `command/hook/writes.cjs` makes the same ones for Node.js.
+
+A leftover is better than a loss. So a path is left alone if its state at the start of the run is not known for sure,
+or if it may hold the only copy of something.
 """
 
 from __future__ import annotations
 
+import filecmp
 import json
 import os
 import shutil
 import stat
 import tempfile
+from collections import deque
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from hashlib import sha256
@@ -24,17 +29,25 @@ from trizone.toolkit.terminal.text import printable
 
 UNGUARDED_FOLDERS: Final = frozenset((".git", "__pycache__", "node_modules", "site-packages"))
 """They hold caches and other programs' state, and no results."""
+COPY_BYTES_MAX: Final = 32 << 20
+"""A larger file is not put back, because every rerun would have to copy it."""
+LISTED_PATHS_MAX: Final = 100_000
+"""Bounds the listing of what existed before the reruns, since a repository's top may be a home folder."""
 
 
 class _Note(NamedTuple):
-    """A path's state before its first change. For "prefix", all files whose paths begin with `path` are new."""
+    """A path's state before its first change.
+
+    For "prefix", all files whose paths begin with `path` are new. "unknown" and "uncopied" paths are left alone.
+    """
 
     path: str
-    state: Literal["absent", "file", "folder", "link", "prefix"]
+    state: Literal["absent", "file", "folder", "link", "prefix", "unknown", "uncopied"]
     content: str = ""
     """The path of a file's copy, or a link's target."""
     mode: int = 0
     modified_s: float = 0.0
+    inode: str = ""
 
 
 def project_folders(root: Path) -> list[Path]:
@@ -55,7 +68,22 @@ class WriteJournal:
         """By path: why it could not be put back."""
         self.notes = folder / "latest"
         self._first_run: list[_Note] = []
+        self._existing: set[str] = set()
         self._begun_at_ns = 0
+
+    def list_existing(self) -> None:
+        """Remember which paths exist before the reruns. `undo` never removes those.
+
+        A rerun may find one absent only because another program has moved it aside, and will move it back.
+        """
+        folders = deque(dict.fromkeys(self.guarded))
+        while folders and len(self._existing) < LISTED_PATHS_MAX:
+            with suppress(OSError), os.scandir(folders.popleft()) as entries:
+                for entry in entries:
+                    if entry.path not in self._existing and self.guards(entry.path):
+                        self._existing.add(entry.path)
+                        if entry.is_dir(follow_symlinks=False):
+                            folders.append(entry.path)
 
     def begin(self) -> None:
         """Forget the notes of the previous run."""
@@ -74,17 +102,17 @@ class WriteJournal:
 
     def before_write(self, path: str) -> None:
         """Note a file that is about to be opened for writing, through any links."""
-        self._note(os.path.realpath(path), is_written=True)
+        self._note(os.path.realpath(path))
 
     def before_creation(self, path: str) -> None:
         """Note a folder or a link that is about to be made."""
-        self._note(_entry(path), is_written=False)
+        self._note(_entry(path))
 
     def before_removal(self, path: str) -> None:
         """Note a path that is about to be removed, with all that it contains."""
         if self.guards(top := _entry(path)):
             for each in _tree(top):
-                self._note(each, is_written=False)
+                self._note(each)
 
     def before_move(self, source: str, target: str) -> None:
         """Note both sides of a rename."""
@@ -92,45 +120,61 @@ class WriteJournal:
         source = _entry(source)
         if self.guards(target := _entry(target)):
             for each in _tree(source):
-                self._note(target + each.removeprefix(source), is_written=True)
+                moved = target + each.removeprefix(source)
+                if self._is_replaceable(each):
+                    self._note(moved)
+                else:
+                    self._save(_Note(moved, "unknown"), "w")
 
     def keep_first_run(self) -> None:
         """Copy what the latest run has left. A later one may remove that unseen, as with `rm -rf` in a script."""
+        self.list_existing()
         copies = self._folder / "first"
         copies.mkdir()
         for number, note in enumerate(self._read()):
             for index, path in enumerate(_paths_of(note)):
                 with suppress(OSError):
-                    self._first_run += filter(None, [_state_of(path, copies / f"{number}.{index}")])
+                    self._first_run.append(_state_of(path, copies / f"{number}.{index}"))
 
     def undo(self) -> None:
         """Put back what the run has changed. A new folder stays if somebody else has put a file into it."""
         notes = self._read()
-        new = (path for each in notes if each.state in ("absent", "prefix") for path in _paths_of(each))
-        for path in sorted(new, reverse=True):
+        found_absent = {path for each in notes if each.state in ("absent", "prefix") for path in _paths_of(each)}
+        for path in sorted(found_absent - self._existing, reverse=True):
             with suppress(OSError):
-                _remove(path)
+                if _entry(path) == path:  # no link has taken the place of one of its folders
+                    _remove(path)
         for note in notes:
             self._restore(note)
         for note in self._first_run:
-            if not os.path.lexists(note.path):
+            if note.path in found_absent or not os.path.lexists(note.path):
                 self._restore(note)
 
-    def _note(self, path: str, *, is_written: bool) -> None:
-        """Note the path and its folders, unless that has been done.
-
-        What an unseen process has made during this run, such as a database, may be removed for good.
-        """
-        name = sha256(os.fsencode(path)).hexdigest()
-        if not self.guards(path) or os.access(self.notes / f"{name}.json", os.F_OK):
+    def _note(self, path: str) -> None:
+        """Note the path and its folders, unless that has been done."""
+        if not self.guards(path) or os.access(file := self._file_of(path), os.F_OK):
             return
-        self._note(os.path.dirname(path), is_written=False)
-        if not is_written and os.path.lexists(path) and os.lstat(path).st_ctime_ns > self._begun_at_ns:
+        self._note(os.path.dirname(path))
+        if os.path.lexists(path) and os.lstat(path).st_ctime_ns > self._begun_at_ns:  # changed by an unseen process
+            self._save(_Note(path, "unknown"), "x")
             return
         # The copy comes first, so that no other thread or process can find the note and write meanwhile.
-        if note := _state_of(path, self.notes / f"{name}.{os.getpid()}.{get_ident()}"):
-            with suppress(FileExistsError), FileIO(self.notes / f"{name}.json", "x") as file:
-                file.write(json.dumps(note._asdict()).encode())
+        self._save(_state_of(path, file.with_suffix(f".{os.getpid()}.{get_ident()}")), "x")
+
+    def _is_replaceable(self, path: str) -> bool:
+        """Return whether nothing is lost if the file is deleted after a move: it is put back, or is this run's own."""
+        if not self.guards(path):
+            return os.lstat(path).st_mtime_ns >= self._begun_at_ns
+        with suppress(OSError, ValueError), FileIO(self._file_of(path)) as file:
+            return json.loads(file.read())["state"] not in ("unknown", "uncopied")
+        return False
+
+    def _file_of(self, path: str) -> Path:
+        return self.notes / f"{sha256(os.fsencode(path)).hexdigest()}.json"
+
+    def _save(self, note: _Note, mode: Literal["x", "w"]) -> None:
+        with suppress(FileExistsError), FileIO(self._file_of(note.path), mode) as file:
+            file.write(json.dumps(note._asdict()).encode())
 
     def _read(self) -> list[_Note]:
         """Return the notes, with each folder before its content."""
@@ -141,11 +185,25 @@ class WriteJournal:
         return sorted(notes)
 
     def _restore(self, note: _Note) -> None:
-        try:
-            _put_back(note)
-        except OSError as error:
-            warning = f"Warning: a rerun has changed {note.path}, which cannot be put back: {error.strerror}."
-            self.warnings[note.path] = printable(warning)
+        """Put the path back. If that fails, leave a warning, and a copy that outlasts the check."""
+        problem = ""
+        if note.state == "uncopied":
+            problem = f"it has over {COPY_BYTES_MAX >> 20} MB, or could not be copied"
+        elif note.state in ("file", "folder", "link") and _entry(note.path) != note.path:
+            problem = "one of its folders has become a link"
+        else:
+            try:
+                _put_back(note)
+            except OSError as error:
+                problem = str(error.strerror)
+        if not problem or note.path in self.warnings:
+            return
+        warning = f"Warning: a rerun has changed {note.path}, which cannot be put back: {problem}."
+        if note.state == "file":
+            with suppress(OSError):
+                saved = os.path.join(tempfile.mkdtemp(prefix="saved-by-trizone-"), os.path.basename(note.path))
+                warning += f" Its earlier content is in {shutil.copyfile(note.content, saved)}."
+        self.warnings[note.path] = printable(warning)
 
 
 def _as_prefix(folder: Path) -> str:
@@ -178,8 +236,8 @@ def _paths_of(note: _Note) -> list[str]:
     return []
 
 
-def _state_of(path: str, copy: Path) -> _Note | None:
-    """Return the path's present state, with a file's content in `copy`. Sockets and devices have none."""
+def _state_of(path: str, copy: Path) -> _Note:
+    """Return the path's present state, with a file's content in `copy`. That of a socket or device is unknown."""
     if not os.path.lexists(path):
         return _Note(path, "absent")
     status = os.lstat(path)
@@ -188,12 +246,14 @@ def _state_of(path: str, copy: Path) -> _Note | None:
     if stat.S_ISDIR(status.st_mode):
         return _Note(path, "folder")
     if not stat.S_ISREG(status.st_mode):
-        return None
-    with FileIO(path) as source, FileIO(copy, "w") as target:
-        shutil.copyfileobj(source, target)
-    if os.stat(copy).st_size < status.st_size:
-        return None  # the disk is full
-    return _Note(path, "file", str(copy), stat.S_IMODE(status.st_mode), status.st_mtime)
+        return _Note(path, "unknown")
+    if status.st_size <= COPY_BYTES_MAX:
+        with suppress(OSError), FileIO(path) as source, FileIO(copy, "w") as target:
+            shutil.copyfileobj(source, target)
+            if target.tell() == status.st_size:  # else the disk is full
+                return _Note(path, "file", str(copy), stat.S_IMODE(status.st_mode), status.st_mtime, str(status.st_ino))
+        copy.unlink(missing_ok=True)
+    return _Note(path, "uncopied")
 
 
 def _remove(path: str) -> None:
@@ -206,22 +266,22 @@ def _remove(path: str) -> None:
 def _put_back(note: _Note) -> None:
     """Give an existing path its noted state again. A file keeps its inode, since it may be open."""
     path = Path(note.path)
+    if note.state not in ("file", "folder", "link"):
+        return
+    if path.is_symlink():
+        path.unlink()
     if note.state == "folder":
         path.mkdir(parents=True, exist_ok=True)
-    if note.state not in ("file", "link"):
         return
     path.parent.mkdir(parents=True, exist_ok=True)
-    if note.state == "link" or path.is_symlink():
-        path.unlink(missing_ok=True)
+    if path.exists() and str(path.stat().st_ino) != note.inode:  # it may be a hard link to another file
+        path.unlink()
     if note.state == "link":
         path.symlink_to(note.content)
         return
-    if not (path.is_file() and _has_same_bytes(path, Path(note.content))):
+    filecmp.clear_cache()
+    if not (path.is_file() and filecmp.cmp(path, note.content, shallow=False)):
         shutil.copyfile(note.content, path)
     with suppress(PermissionError):  # it belongs to another user
         path.chmod(note.mode)
         os.utime(path, (note.modified_s, note.modified_s))
-
-
-def _has_same_bytes(file: Path, other: Path) -> bool:
-    return file.stat().st_size == other.stat().st_size and file.read_bytes() == other.read_bytes()

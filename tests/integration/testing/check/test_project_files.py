@@ -4,6 +4,7 @@ import json
 import os
 import subprocess
 import sys
+from pathlib import Path
 
 import pytest
 
@@ -11,6 +12,7 @@ from tests.support.checked.running import check
 from tests.support.handlers import needs_node
 from tests.support.sources import ROOT
 from trizone.testing.check.command.node_hook import NodeHook
+from trizone.testing.check.write_journal import COPY_BYTES_MAX
 from trizone.toolkit.local.aws_environment import dummy_environment
 
 pytestmark = pytest.mark.timeout(600)
@@ -201,3 +203,122 @@ def test_the_first_runs_results_return_after_a_script_has_removed_them(project):
     run_with(hook, project, "sh", "-c", script)
     hook.journal.undo()
     assert files_in(project) == expected
+
+
+RISKY_CHANGES = """
+from subprocess import run
+run("sleep 0.05; chmod 600 removed; mv written aside; cp edited written; mv appended aside2", shell=True)
+os.rename("removed", "backup")
+os.rename("../outside", "moved-in")
+Path("written").write_text("by the test")
+Path("appended").write_text("by the test")
+run("mv aside written; mv aside2 appended", shell=True)
+os.remove("replaced")
+os.link("linked", "replaced")
+shutil.rmtree("old")
+os.symlink("../shared", "old")
+open("large", "a").write("more")
+"""
+RISKY_IN_NODE = """
+const { execSync } = require("node:child_process");
+execSync("sleep 0.05; chmod 600 removed; mv written aside; cp edited written; mv appended aside2");
+fs.renameSync("removed", "backup");
+fs.renameSync("../outside", "moved-in");
+fs.writeFileSync("written", "by the test");
+fs.writeFileSync("appended", "by the test");
+execSync("mv aside written; mv aside2 appended");
+fs.unlinkSync("replaced");
+fs.linkSync("linked", "replaced");
+fs.rmSync("old", { recursive: true });
+fs.symlinkSync("../shared", "old");
+fs.appendFileSync("large", "more");
+"""
+GUARDED = """
+import os, shutil, sys
+from pathlib import Path
+from trizone.testing.check.plugin.file_guard import FileGuard
+from trizone.testing.check.write_journal import WriteJournal
+
+journal = WriteJournal(Path(sys.argv[1]), [Path.cwd()])
+with FileGuard(journal).undoing():
+    exec(sys.argv[2])
+print(*journal.warnings.values())
+"""
+
+
+def guarded(project, changes, *, check=True):
+    command = [sys.executable, "-c", GUARDED, project.with_name("journal"), changes]
+    environment = {**os.environ, "PYTHONPATH": str(ROOT)}
+    return subprocess.run(command, cwd=project, env=environment, check=check, capture_output=True, text=True)
+
+
+@pytest.mark.parametrize("language", ["python", pytest.param("node", marks=needs_node)])
+def test_the_undo_destroys_no_only_copy_and_writes_through_no_link(language, tmp_path, project):
+    """The scripts pause for the coarse clock of files, so that the other program's changes come after the start."""
+    (tmp_path / "outside").write_text("outside")
+    os.utime(tmp_path / "outside", (1, 1))
+    (tmp_path / "shared").mkdir()
+    expected = {name: state[0] for name, state in files_in(project).items() if isinstance(state, tuple)}
+    with (project / "large").open("w") as large:
+        large.truncate(COPY_BYTES_MAX + 1)
+    if language == "python":
+        warnings = guarded(project, RISKY_CHANGES).stdout
+    else:
+        hook = hook_for(project)
+        hook.journal.list_existing()
+        run_with(hook, project, "node", "-e", RISKY_IN_NODE)
+        hook.journal.undo()
+        warnings = " ".join(hook.journal.warnings.values())
+    expected["backup"] = expected.pop("removed")
+    expected["moved-in"] = "outside"
+    assert {name: (project / name).read_text() for name in expected} == expected
+    assert not list((tmp_path / "shared").iterdir())
+    assert "large, which cannot be put back: it has over 32 MB" in warnings
+
+
+def test_a_signal_waits_until_the_files_are_back(project):
+    expected = files_in(project)
+    changes = """
+for name in ("appended", "written"):
+    Path(name).write_text("changed")
+copy = shutil.copyfile
+shutil.copyfile = lambda *paths: (os.kill(os.getpid(), 15), copy(*paths))
+"""
+    assert guarded(project, changes, check=False).returncode == -15
+    assert files_in(project) == expected
+
+
+def test_a_file_that_cannot_be_put_back_keeps_its_copy(project, tmp_path, monkeypatch):
+    monkeypatch.setenv("TMPDIR", str(tmp_path))
+    warning = guarded(project, "os.remove('written'); os.makedirs('written/in the way')").stdout
+    assert Path(warning.partition("earlier content is in ")[2].rstrip(".\n")).read_text() == "written"
+
+
+INTERRUPTED_TESTS = """
+import os, pathlib, pytest, races
+from shop_tests import empty, filled
+
+runs = []
+
+@pytest.fixture
+def own_settings():
+    os.rename("settings", "settings.bak")
+    pathlib.Path("settings").write_text("the test's")
+    yield
+    os.remove("settings")
+    os.rename("settings.bak", "settings")
+
+def test_adding(own_settings, filled):
+    runs.append(races.add_atomically({"name": "a"}))
+    if len(runs) > 1:
+        raise KeyboardInterrupt
+"""
+
+
+@pytest.mark.extended
+def test_an_interrupted_rerun_is_torn_down_before_it_is_undone(tmp_path):
+    (tmp_path / "test_it.py").write_text(INTERRUPTED_TESTS)
+    (tmp_path / "settings").write_text("the user's")
+    ended = check(tmp_path, "test_it.py")
+    assert ended.code == pytest.ExitCode.INTERRUPTED, ended.output
+    assert [each.read_text() for each in tmp_path.glob("settings*")] == ["the user's"]

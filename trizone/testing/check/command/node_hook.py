@@ -16,7 +16,7 @@ import msgspec
 
 from trizone.testing.check.helper_modules import JAVASCRIPT, HelperModules
 from trizone.testing.check.model import Exchange
-from trizone.testing.check.write_journal import UNGUARDED_FOLDERS, WriteJournal, project_folders
+from trizone.testing.check.write_journal import COPY_BYTES_MAX, UNGUARDED_FOLDERS, WriteJournal, project_folders
 from trizone.toolkit.local.aws_environment import (
     DUMMY_KEY,
     ENDPOINT_VARIABLES,
@@ -89,6 +89,7 @@ class NodeHook:
             "events": str(self._events),
             "journal": {
                 "notes": str(self.journal.notes),
+                "copyBytesMax": COPY_BYTES_MAX,
                 "guarded": self.journal.guarded,
                 "unguarded": self.journal.unguarded,
                 "unguardedNames": sorted(UNGUARDED_FOLDERS),

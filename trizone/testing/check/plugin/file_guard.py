@@ -8,7 +8,9 @@ from __future__ import annotations
 
 import gc
 import os
+import signal
 import sys
+import threading
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from io import BufferedWriter, TextIOWrapper
@@ -30,6 +32,7 @@ class FileGuard:
         self._journal = journal
         self._is_watching = False
         self._open_files = list(_open_files(journal))
+        journal.list_existing()
         sys.addaudithook(self._on_event)
 
     @contextmanager
@@ -42,11 +45,13 @@ class FileGuard:
             yield
         finally:
             self._is_watching = False
-            for file, position in _positions(list(positions)).items():
-                if position > positions[file]:
-                    file.seek(positions[file])
-                    file.truncate()
-            self._journal.undo()
+            with _deferring_signals():
+                for file, position in _positions(list(positions)).items():
+                    if position > positions[file]:
+                        with suppress(OSError):
+                            file.seek(positions[file])
+                            file.truncate()
+                self._journal.undo()
 
     def _on_event(self, event: str, arguments: tuple[Any, ...]) -> None:
         """Note the paths of an event, unless they are descriptors, or relative to one (which is otherwise -1)."""
@@ -65,6 +70,24 @@ class FileGuard:
                     journal.before_removal(os.fsdecode(path))
                 case ("os.rename", source, target, -1, -1):
                     journal.before_move(os.fsdecode(source), os.fsdecode(target))
+
+
+@contextmanager
+def _deferring_signals() -> Iterator[None]:
+    """Let Ctrl-C and requests to end take effect only after the block, so that no file stays half restored."""
+    arrived: list[int] = []
+    numbers = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
+    is_main = threading.current_thread() is threading.main_thread()
+    handlers = {number: handler for number in numbers if is_main and (handler := signal.getsignal(number)) is not None}
+    for number in handlers:
+        signal.signal(number, lambda received, _: arrived.append(received))
+    try:
+        yield
+    finally:
+        for number, handler in handlers.items():
+            signal.signal(number, handler)
+        if arrived:
+            signal.raise_signal(arrived[0])
 
 
 def _open_files(journal: WriteJournal) -> Iterator[IO[Any]]:

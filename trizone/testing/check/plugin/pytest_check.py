@@ -13,7 +13,7 @@ import os
 import re
 import shlex
 from collections.abc import Generator, Sequence
-from contextlib import ExitStack, nullcontext
+from contextlib import ExitStack, nullcontext, suppress
 from dataclasses import asdict
 from functools import partial
 from pathlib import Path
@@ -248,7 +248,14 @@ class CheckPlugin:
         if vars(item).get("_instance", item) is None:
             delattr(item, "_instance")
         with guard.undoing(), hiding_one_rerun(item):
-            runtestprotocol(item, nextitem=None)
+            try:
+                runtestprotocol(item, nextitem=None)
+            except BaseException:
+                # After Ctrl-C pytest would tear down only at its end, when the files have been put back. A fixture
+                # that restores a file from its own backup would then remove the original.
+                with suppress(Exception):
+                    item.session._setupstate.teardown_exact(None)
+                raise
             return {test: self._end()}
 
     def _begin(self, trial: Trial | None, *, is_rerun: bool, reads_effects: bool) -> None:

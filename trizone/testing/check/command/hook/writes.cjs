@@ -8,7 +8,7 @@ const { fileURLToPath } = require("node:url");
 const { threadId } = require("node:worker_threads");
 const { settings, stringify } = require("./channel.cjs");
 
-const { notes, guarded, unguarded, unguardedNames } = settings.journal;
+const { notes, guarded, unguarded, unguardedNames, copyBytesMax } = settings.journal;
 const real = { ...fs, realpathSync: fs.realpathSync.native }; // a test may replace them
 const CHANGING = fs.constants.O_WRONLY | fs.constants.O_RDWR | fs.constants.O_CREAT | fs.constants.O_TRUNC;
 
@@ -47,10 +47,10 @@ function noteFile(file) {
   return path.join(notes, `${createHash("sha256").update(file).digest("hex")}.json`);
 }
 
-function save(note) {
+function save(note, flags = "wx") {
   let descriptor;
   try {
-    descriptor = real.openSync(noteFile(note.path), "wx");
+    descriptor = real.openSync(noteFile(note.path), flags);
   } catch {
     return; // another process has been faster
   }
@@ -58,24 +58,44 @@ function save(note) {
   real.closeSync(descriptor);
 }
 
-/** Notes a path and its folders. What an unseen process has made during this run may be removed for good. */
-function note(file, { isWritten }) {
+function begunMs() {
+  return statusOf(path.join(notes, "begun")).ctimeMs;
+}
+
+/** Notes a path and its folders, unless that has been done. */
+function note(file) {
   if (!guards(file) || real.existsSync(noteFile(file))) return;
-  note(path.dirname(file), { isWritten: false });
-  const status = statusOf(file);
-  if (!status) return save({ path: file, state: "absent" });
-  if (!isWritten && status.ctimeMs > statusOf(path.join(notes, "begun")).ctimeMs) return;
-  if (status.isSymbolicLink()) return save({ path: file, state: "link", content: real.readlinkSync(file) });
-  if (status.isDirectory()) return save({ path: file, state: "folder" });
-  if (!status.isFile()) return;
+  note(path.dirname(file));
   // The copy comes first, so that no other process can find the note and write meanwhile.
+  save({ path: file, ...stateOf(file) });
+}
+
+function stateOf(file) {
+  const status = statusOf(file);
+  if (!status) return { state: "absent" };
+  if (status.ctimeMs > begunMs()) return { state: "unknown" }; // changed by an unseen process
+  if (status.isSymbolicLink()) return { state: "link", content: real.readlinkSync(file) };
+  if (status.isDirectory()) return { state: "folder" };
+  if (!status.isFile()) return { state: "unknown" };
+  if (status.size > copyBytesMax) return { state: "uncopied" };
   const content = `${noteFile(file)}.${process.pid}.${threadId}`;
-  real.copyFileSync(file, content);
-  save({ path: file, state: "file", content, mode: status.mode & 0o7777, modified_s: status.mtimeMs / 1000 });
+  try {
+    real.copyFileSync(file, content); // it removes a partial copy itself
+  } catch {
+    return { state: "uncopied" };
+  }
+  const inode = String(real.lstatSync(file, { bigint: true }).ino);
+  return { state: "file", content, mode: status.mode & 0o7777, modified_s: status.mtimeMs / 1000, inode };
+}
+
+/** Returns whether nothing is lost if the file is deleted after a move: it is put back, or is this run's own. */
+function isReplaceable(file) {
+  if (!guards(file)) return statusOf(file).mtimeMs >= begunMs();
+  return !/"state": ?"(unknown|uncopied)"/.test(real.readFileSync(noteFile(file), "utf8"));
 }
 
 function beforeWrite(file) {
-  note(resolved(absolute(file)), { isWritten: true });
+  note(resolved(absolute(file)));
 }
 
 function beforeOpen(file, flags) {
@@ -83,24 +103,30 @@ function beforeOpen(file, flags) {
 }
 
 function beforeCreation(file) {
-  note(entry(absolute(file)), { isWritten: false });
+  note(entry(absolute(file)));
 }
 
 function beforeRemoval(file) {
   const top = entry(absolute(file));
   if (!guards(top)) return;
-  for (const each of tree(top)) note(each, { isWritten: false });
+  for (const each of tree(top)) note(each);
 }
 
 function beforeCopy(source, target) {
   const [from, to] = [source, target].map((each) => entry(absolute(each)));
   if (!guards(to)) return;
-  for (const each of tree(from)) note(to + each.slice(from.length), { isWritten: true });
+  for (const each of tree(from)) note(to + each.slice(from.length));
 }
 
 function beforeMove(source, target) {
   beforeRemoval(source);
-  beforeCopy(source, target);
+  const [from, to] = [source, target].map((each) => entry(absolute(each)));
+  if (!guards(to)) return;
+  for (const each of tree(from)) {
+    const moved = to + each.slice(from.length);
+    if (isReplaceable(each)) note(moved);
+    else save({ path: moved, state: "unknown" }, "w");
+  }
 }
 
 /** What to note before each function of node:fs, given its arguments. Streams use `open`. */
@@ -142,7 +168,7 @@ function precede(owner, name, before) {
 function beforeCoverage(folder) {
   const prefix = resolved(path.resolve(folder, `coverage-${process.pid}-`));
   if (!guards(prefix)) return;
-  note(path.dirname(prefix), { isWritten: false });
+  note(path.dirname(prefix));
   save({ path: prefix, state: "prefix" });
 }
 
