@@ -8,7 +8,13 @@ from http.server import BaseHTTPRequestHandler, HTTPServer
 
 import pytest
 
-from tests.support.launching import called, trizone_command
+from tests.support.launching import called, running, trizone_command
+from trizone.cli.shell.backslash import COMMANDS
+from trizone.cli.shell.options import ShellOptions
+from trizone.cli.shell.shell import Shell
+from trizone.errors import ClientError, CommandError
+from trizone.toolkit.client import connect
+from trizone.toolkit.client.target import parse_endpoint
 
 DIGITS = "1234567890123456789.0123456789012345678"
 EVERY_TYPE = {
@@ -199,6 +205,23 @@ def test_a_write_whose_reply_is_lost_is_not_repeated_but_a_throttled_one_is(clus
     ended = called("sql", cluster.endpoint, "-e", add)
     assert ended.stderr.startswith("Retrying after")
     assert rows(ended.stdout) == [{"id": "a", "n": 2}]
+
+
+def test_an_open_shell_does_not_follow_its_port_to_another_cluster(monkeypatch):
+    monkeypatch.setattr("trizone.cli.shell.shell.IDLE_S", 0)
+    with running("--single-process", "--port", "0") as first:
+        endpoint = parse_endpoint(first.endpoint())
+        shell = Shell(connect(endpoint), ShellOptions("json", is_consistent=True), COMMANDS)
+        shell.run("\\create abc id")
+    with pytest.raises(ClientError, match="No Trizone router answers"):
+        shell.run("\\tables")
+    with running("--single-process", "--port", str(endpoint.port)) as second:
+        second.endpoint()
+        for text in ("DELETE FROM abc WHERE id = 'a'", "\\create abc id"):
+            with pytest.raises(CommandError, match="Another server has taken over"):
+                shell.run(text)
+        shell.run("\\quit")
+    assert shell.has_quit
 
 
 def test_aws_is_refused_without_a_connection(monkeypatch):

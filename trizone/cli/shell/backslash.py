@@ -151,8 +151,10 @@ COMMANDS: Final = (
     ShellCommand("create", "TABLE KEY [SORT_KEY]", "create a table; id:N is a number key", _create),
     ShellCommand("locate", "TABLE VALUE [VALUE...]", "show a key's partition, leader and replicas", _locate),
     ShellCommand("status", "", "show the cluster's health", _status),
-    ShellCommand("format", "[FORMAT]", f"choose {', '.join(FORMATS[:-1])} or {FORMATS[-1]}", _format),
-    ShellCommand("reads", "[strong|eventual]", "choose the consistency of reads", _reads),
-    ShellCommand("help", "", "show this text", _help, ("?", "h")),
-    ShellCommand("quit", "", "end the shell, as Ctrl-D does", Shell.quit, ("q", "exit")),
+    ShellCommand(
+        "format", "[FORMAT]", f"choose {', '.join(FORMATS[:-1])} or {FORMATS[-1]}", _format, uses_cluster=False
+    ),
+    ShellCommand("reads", "[strong|eventual]", "choose the consistency of reads", _reads, uses_cluster=False),
+    ShellCommand("help", "", "show this text", _help, ("?", "h"), uses_cluster=False),
+    ShellCommand("quit", "", "end the shell, as Ctrl-D does", Shell.quit, ("q", "exit"), uses_cluster=False),
 )

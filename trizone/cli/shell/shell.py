@@ -9,6 +9,7 @@ import time
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
 
+from trizone.api.http.messages import CLUSTER_HEADER
 from trizone.cli.shell import results
 from trizone.cli.shell.options import ShellOptions
 from trizone.cli.shell.schema import Names
@@ -38,6 +39,7 @@ class ShellCommand:
     summary: str
     run: Callable[..., None]
     aliases: tuple[str, ...] = ()
+    uses_cluster: bool = True
 
     def accepts(self, count: int) -> bool:
         """Return whether the command takes this many words."""
@@ -61,6 +63,7 @@ class Shell:
         router = cluster.router
         if server_kind(router.probe().host, router.headers) != "trizone":
             raise router.foreign()
+        self._cluster_tag = router.headers.get(CLUSTER_HEADER)
         self.endpoint = cluster.endpoint()
         self.client = RouterClient(router.endpoint, router.variables)
         self.names = Names(RouterClient(router.endpoint, router.variables, interactive=True))
@@ -92,10 +95,6 @@ class Shell:
         for beginning, command in _OTHER_DIALECTS.items():
             if found := re.match(beginning, text, re.IGNORECASE):
                 text = command + text[found.end() :]
-        if time.monotonic() - self._last_start > IDLE_S:
-            self.client.close()
-            self.client = RouterClient(self.client.endpoint, self.client.variables)
-        self._last_start = time.monotonic()
         try:
             if text.startswith("\\"):
                 self._run_command(text[1:])
@@ -130,7 +129,19 @@ class Shell:
             sys.stdout.flush()
             print(printable(text), file=sys.stdout if self.options.format == "table" else sys.stderr)
 
+    def _reconnect_after_pause(self) -> None:
+        """Renew the connection if it has been idle. Raises ClientError, or CommandError for another cluster."""
+        if time.monotonic() - self._last_start > IDLE_S:
+            self.client.close()
+            self.client = RouterClient(self.client.endpoint, self.client.variables)
+            unsigned = RouterClient(self.client.endpoint, {**self.client.variables, "AWS_ACCESS_KEY_ID": ""})
+            unsigned.probe()
+            if unsigned.headers.get(CLUSTER_HEADER) != self._cluster_tag:
+                raise CommandError(f"Another server has taken over {self.endpoint}; start the shell again for it.", 1)
+        self._last_start = time.monotonic()
+
     def _run_statement(self, text: str) -> None:
+        self._reconnect_after_pause()
         execution = Execution(text, self.client, self.names, is_consistent=self.options.is_consistent)
         try:
             self.show(execution.items(), execution.first_columns() if self.options.format == "table" else ())
@@ -155,4 +166,6 @@ class Shell:
             raise CommandError(f"There is no command \\{name}.{advice}", code=1)
         if not command.accepts(len(words)):
             raise CommandError(f"Write it as: \\{command.name} {command.usage}".rstrip(), code=1)
+        if command.uses_cluster:
+            self._reconnect_after_pause()
         command.run(self, *words)
