@@ -54,4 +54,4 @@ def runs_pytest(command: Sequence[str]) -> bool:
 
 if __name__ != "trizone.testing.server.tox_plugin":  # only the copy is a plugin
     for _hook in (tox_before_run_commands, tox_after_run_commands):
-        import_module("pluggy").HookimplMarker("tox")(_hook)
+        import_module("pluggy").HookimplMarker("tox")(_hook, optionalhook=True)  # tox 3 lacks these hooks
