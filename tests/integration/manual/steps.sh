@@ -34,6 +34,8 @@ soon_shown() {
 }
 
 _matches() {
-    . "$EXAMPLES/$example.sh" >"$EXAMPLES/output" 2>&1 || true
+    set +e # dash ends at a failure in a sourced file, even before `|| true`
+    . "$EXAMPLES/$example.sh" >"$EXAMPLES/output" 2>&1
+    set -e
     VARYING=$1 "$PYTHON" -I -S "$COMPARE" "$EXAMPLES/$example.text" "$EXAMPLES/output"
 }
