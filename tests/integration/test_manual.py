@@ -83,7 +83,7 @@ def test_following_logs(tmp_path):
 @pytest.mark.slow
 def test_users_and_policies(tmp_path):
     text = page("docs/running/security.md")
-    (tmp_path / "policy.json").write_text(blocks(text, "json")[0])
+    (tmp_path / "policy.json").write_text(blocks(page("docs/running/policies.md"), "json")[0])
     session = next(line for line, _ in lines(text) if "user session" in line).replace("NAME", "app")
     assert "AWS_SESSION_TOKEN" in run(tmp_path, blocks(text, "sh")[0], session, "trizone stop")
 
@@ -97,7 +97,7 @@ def test_global_tables(tmp_path):
 
 @pytest.mark.slow
 def test_adding_and_removing_nodes(tmp_path):
-    check = blocks(page("docs/running/operations.md", "Check the cluster"), "sh")
+    check = [*blocks(page("docs/running/status.md", "A healthy cluster"), "sh"), "trizone node list"]
     add = steps("running/operations", "Add storage nodes")
     decommission, *_ = steps("running/operations", "Remove a storage node")
     output = run(tmp_path, "trizone up", create_table(tmp_path), *check, *add, decommission, "trizone stop")

@@ -225,7 +225,7 @@ async def zone_down(servers: Servers) -> AsyncIterator[None]:
 async def restore(servers: Servers) -> float:
     """Returns the printed time, on the monotonic clock."""
     await servers.healthy()
-    printed = await servers.shell(block(page("docs/running/backups.md"), "sh", "cluster restore --config"))
+    printed = await servers.shell(block(page("docs/running/cluster-backups.md"), "sh", "cluster restore --config"))
     (moment,) = re.findall(rf"{TABLE}: restored as of (.*) UTC", printed)
     await shows(servers, "trizone tables", rf"{TABLE} +ACTIVE .* on$")
     await servers.operate("trizone archive verify --read-data")

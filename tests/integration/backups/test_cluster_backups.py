@@ -1,4 +1,4 @@
-"""The procedure of docs/running/backups.md after all disks are lost."""
+"""The procedure of docs/running/cluster-backups.md after all disks are lost."""
 
 from __future__ import annotations
 

@@ -23,7 +23,7 @@ from trizone.router.apis.registry import APIS
 from trizone.toolkit.client import connect
 from trizone.toolkit.client.mappings import MappingClient
 
-MANUAL = Path(__file__).parents[3] / "docs" / "running" / "backups.md"
+MANUAL = Path(__file__).parents[3] / "docs" / "running" / "cluster-backups.md"
 ARN = "arn:aws:dynamodb:us-east-1:000000000000:table/"
 SCALING = {"ServiceNamespace": "dynamodb"}
 READS = {(api.signing_name, name) for api in APIS for name in api.specs if name.startswith(("Describe", "List", "Get"))}

@@ -118,7 +118,7 @@ def test_an_unknown_account_and_region_match_every_arn():
 
 
 def test_each_example_in_the_manual_is_a_whole_policy_without_warnings():
-    manual = (Path(__file__).parents[4] / "docs/running/security.md").read_text()
+    manual = (Path(__file__).parents[4] / "docs/running/policies.md").read_text()
     examples = re.findall(r"```json\n(.*?)```", manual, re.DOTALL)
     assert examples
     for example in examples:

@@ -1,0 +1,3 @@
+start --encrypt
+create_orders
+soon_shown

@@ -1,0 +1,2 @@
+start --auth enforce
+shown '(?<==).+'

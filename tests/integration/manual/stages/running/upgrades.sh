@@ -1,0 +1,3 @@
+start
+shown 'level [0-9]+'
+shown 'level [0-9]+'
