@@ -26,7 +26,7 @@ def test_the_recipe_reaches_trizone_but_no_server_outside(tmp_path):
     environment = {"PATH": path, "HOME": str(tmp_path), "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"}
     if subprocess.run("unshare -rn ip link set lo up", shell=True, env=environment, capture_output=True).returncode:
         pytest.skip("needs unshare, ip, and permission to create a network namespace")
-    (recipe,) = re.findall(r"^unshare .*", (ROOT / "docs/using/existing-tests.md").read_text(), re.MULTILINE)
+    (recipe,) = re.findall(r"^unshare .*", (ROOT / "docs/using/away-from-aws.md").read_text(), re.MULTILINE)
     with socket.create_server(("127.0.0.1", 0)) as outside:
         (tmp_path / "test_it.py").write_text(TESTS.format(port=outside.getsockname()[1]))
         done = subprocess.run(recipe, shell=True, cwd=tmp_path, env=environment, capture_output=True, text=True)
