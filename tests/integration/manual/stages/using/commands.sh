@@ -1,0 +1,3 @@
+start
+create_orders
+shown

@@ -1,0 +1,4 @@
+start
+create_orders
+shown
+shown

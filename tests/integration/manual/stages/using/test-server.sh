@@ -1,0 +1,2 @@
+trizone up --single-process --detach
+shown
