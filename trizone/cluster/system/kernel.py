@@ -11,6 +11,8 @@ from typing import Any
 
 BOOT_CLOCK: int = getattr(time, "CLOCK_BOOTTIME", time.CLOCK_MONOTONIC_RAW)
 """A clock that advances during sleep. On macOS the raw one does, and `time.monotonic` does not (clock_gettime(3))."""
+KERNEL_FOLDERS = (Path("/dev"), Path("/proc"))
+"""They hold devices and the state of processes, and no files of users."""
 _BOOT_ID = Path("/proc/sys/kernel/random/boot_id")
 
 

@@ -25,6 +25,7 @@ from pathlib import Path
 from threading import get_ident
 from typing import Final, Literal, NamedTuple
 
+from trizone.cluster.system.kernel import KERNEL_FOLDERS
 from trizone.toolkit.terminal.text import printable
 
 UNGUARDED_FOLDERS: Final = frozenset((".git", "__pycache__", "node_modules", "site-packages"))
@@ -62,7 +63,7 @@ class WriteJournal:
     def __init__(self, folder: Path, project: Iterable[Path], temporary: Iterable[Path] = ()) -> None:
         self._folder = folder
         self.guarded = tuple(map(_as_prefix, project))
-        others = map(_as_prefix, (folder, Path(tempfile.gettempdir()), Path("/dev"), Path("/proc"), *temporary))
+        others = map(_as_prefix, (folder, Path(tempfile.gettempdir()), *KERNEL_FOLDERS, *temporary))
         self.unguarded = tuple(each for each in others if not any(top.startswith(each) for top in self.guarded))
         self.warnings: dict[str, str] = {}
         """By path: why it could not be put back."""
