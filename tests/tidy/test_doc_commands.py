@@ -90,10 +90,19 @@ def test_shell_blocks_are_valid():
 
 
 @pytest.mark.slow
+OTHER_PLUGINS = """
+def pytest_addoption(parser):
+    for option in ("--snapshot-update", "--cov"):
+        parser.addoption(option, action="store_true")
+"""
+"""The options of syrupy and pytest-cov, which the reader's project has and we do not install."""
+
+
 def test_test_commands_select_tests(tmp_path):
     selections = [recipe for recipe in recipes() if recipe[0] == "tools/test" and "-k" in recipe]
     selections += [[sys.executable, "-m", "pytest", *arguments] for arguments, _ in documented("pytest")]
     (tmp_path / "test_project.py").write_text("def test_it(): pass")
+    (tmp_path / "conftest.py").write_text(OTHER_PLUGINS)
     (tmp_path / "baseline.json").write_text('{"findings": []}')
     for command in dict.fromkeys(map(tuple, selections)):
         project = tmp_path if any(word.startswith("--trizone") for word in command) else ROOT

@@ -1,4 +1,4 @@
 start
 shown
-python -c "$(sed -n '/^```python/,/^```$/p' "$ROOT/README.md" | grep -v '^```')"
+python -c "$(sed -n '/^```python/,/^```$/p' "$ROOT"/README.md | grep -v '^```')"
 soon_shown
