@@ -89,7 +89,6 @@ def test_shell_blocks_are_valid():
             assert subprocess.run(["sh", "-n"], input=script, text=True).returncode == 0, path
 
 
-@pytest.mark.slow
 OTHER_PLUGINS = """
 def pytest_addoption(parser):
     for option in ("--snapshot-update", "--cov"):
@@ -98,6 +97,7 @@ def pytest_addoption(parser):
 """The options of syrupy and pytest-cov, which the reader's project has and we do not install."""
 
 
+@pytest.mark.slow
 def test_test_commands_select_tests(tmp_path):
     selections = [recipe for recipe in recipes() if recipe[0] == "tools/test" and "-k" in recipe]
     selections += [[sys.executable, "-m", "pytest", *arguments] for arguments, _ in documented("pytest")]
