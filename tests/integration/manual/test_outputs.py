@@ -27,7 +27,7 @@ PAGES = {
 STAGES = sorted(str(path.relative_to(HERE / "stages").with_suffix("")) for path in HERE.glob("stages/*/*.sh"))
 CHECKED_ELSEWHERE = {"using/sql": "tests/integration/shell/test_prompt.py"}
 """The pages whose examples need more than a shell script, each with its test."""
-FOR_EVERY_COMMIT = {"using/getting-started", "running/status"}
+FOR_EVERY_COMMIT = {"using/getting-started", "using/existing-tests", "running/status"}
 
 
 def test_every_page_with_examples_is_checked():

@@ -59,6 +59,7 @@ def test_a_session_with_completion_pages_interruptions_and_history(cluster, sql,
         assert called("fault", "add", *slow, cluster.endpoint).returncode == 0
         terminal.type("select SK from events where PK = 'p' and SK = 7;\r")
         eventually(lambda: "slow" not in called("fault", "list", cluster.endpoint).stdout)
+        terminal.expect("Waiting for the cluster")
         terminal.type(CTRL_C)
         terminal.expect(rf"Stopped\.\s+{PROMPT}")
         assert answer(terminal, "select SK from events where PK = 'p' and SK = 8;").split()[:3] == ["SK", "--", "8"]
@@ -75,12 +76,15 @@ def test_a_session_with_completion_pages_interruptions_and_history(cluster, sql,
         terminal.expect("SK = 8;")
 
 
-def test_the_prompt_works_where_no_history_can_be_kept(cluster, tmp_path):
+def test_the_prompt_needs_no_history_and_a_command_ends_an_unfinished_statement(cluster, tmp_path):
     (tmp_path / "file").touch()
     with in_terminal(trizone_command("sql", cluster.endpoint), {"XDG_STATE_HOME": str(tmp_path / "file")}) as terminal:
         terminal.expect(PROMPT)
         assert "Reads are strongly consistent" in answer(terminal, "\\reads")
+        terminal.type("delete from events\r")
+        terminal.expect("End with ;")
         terminal.type("exit\r")
+        terminal.expect("has no semicolon, so it is not run")
         assert terminal.wait() == 0
 
 

@@ -12,7 +12,7 @@ from tests.support.launching import called, running, trizone_command
 from trizone.cli.shell.backslash import COMMANDS
 from trizone.cli.shell.options import ShellOptions
 from trizone.cli.shell.shell import Shell
-from trizone.errors import ClientError, CommandError
+from trizone.errors import CommandError
 from trizone.toolkit.client import connect
 from trizone.toolkit.client.target import parse_endpoint
 
@@ -122,6 +122,7 @@ def test_a_script_in_another_encoding_stores_no_wrong_text(cluster):
         ("SELECT * FROM orders.by_kind WHERE PK = 'p'", "by a scan of index by_kind."),
         ("SELECT * FROM orders.own_kind WHERE PK = 'p'", "1 read unit, by key of index own_kind."),
         ("\\reads eventual\nSELECT * FROM orders WHERE PK = 'p'", "0.5 read units, by key."),
+        ('SELECT * FROM orders WHERE PK = "p"', "a string has single ones."),
         ("UPDATE orders SET n = 1 WHERE PK = 'p' AND SK = 'a'", "3 write units."),
     ],
 )
@@ -140,6 +141,9 @@ def test_the_summary_has_the_capacity_and_tells_a_scan(statement, summary, sql):
         ("SELECT größe FROM orders", "'ö' may stand only inside quotes"),
         ("SELECT * FROM order-lines", 'write "order-lines"'),
         ("INSERT INTO orders (PK, SK) VALUES ('a', 'b')", "INSERT INTO shop VALUE {"),
+        ("SELECT * FROM order-lines.v2", 'write "order-lines.v2"'),
+        ("SELECT count(*) FROM orders", "no aggregates"),
+        ("UPDATE orders SET n = 1 WHERE PK = 'no' AND SK = 'no'", "No item has this key"),
         ("CREATE TABLE t (id text)", "see \\create"),
         ("SELECT * FROM orders WHERE PK = '\udcff'", "cannot be sent"),
         ("\\tabels", "Did you mean \\tables?"),
@@ -207,13 +211,28 @@ def test_a_write_whose_reply_is_lost_is_not_repeated_but_a_throttled_one_is(clus
     assert rows(ended.stdout) == [{"id": "a", "n": 2}]
 
 
+@pytest.mark.parametrize(("limit_s", "code"), [(60, 0), (0, 1)])
+@pytest.mark.usefixtures("orders")
+def test_a_failed_read_is_retried_only_within_the_time_limit(limit_s, code, cluster, monkeypatch):
+    monkeypatch.setattr("trizone.cli.shell.statements.RETRY_S", limit_s)
+    fault = ("internal-error", "--operation", "ExecuteStatement", "--next", "1")
+    assert called("fault", "add", *fault, cluster.endpoint).returncode == 0
+    assert called("sql", cluster.endpoint, "-e", "SELECT * FROM orders").returncode == code
+
+
+@pytest.mark.usefixtures("orders")
+def test_only_the_first_csv_has_a_byte_order_mark(sql):
+    output = sql("SELECT PK FROM orders; SELECT SK FROM orders", "--format", "csv")
+    assert (output.count("(S)"), output.rfind("\ufeff")) == (2, 0)
+
+
 def test_an_open_shell_does_not_follow_its_port_to_another_cluster(monkeypatch):
     monkeypatch.setattr("trizone.cli.shell.shell.IDLE_S", 0)
     with running("--single-process", "--port", "0") as first:
         endpoint = parse_endpoint(first.endpoint())
         shell = Shell(connect(endpoint), ShellOptions("json", is_consistent=True), COMMANDS)
         shell.run("\\create abc id")
-    with pytest.raises(ClientError, match="No Trizone router answers"):
+    with pytest.raises(CommandError, match=f"The cluster at {endpoint} does not answer"):
         shell.run("\\tables")
     with running("--single-process", "--port", str(endpoint.port)) as second:
         second.endpoint()

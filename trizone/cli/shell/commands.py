@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 import argparse
+import os
 import sys
 from typing import TYPE_CHECKING
 
 from trizone.cli.shell.options import FORMATS, ShellOptions
-from trizone.toolkit.client.target import add_target, parse_endpoint
+from trizone.toolkit.client.target import Endpoint, add_target, parse_endpoint
 from trizone.toolkit.terminal.arguments import Parser, port_number
 
 if TYPE_CHECKING:
@@ -19,7 +20,7 @@ def define_sql(sql: Parser) -> None:
     """Define `trizone sql`."""
     _add_shared_options(sql)
     sql.add_argument("--no-history", action="store_true", help="neither read nor write the file of earlier statements")
-    add_target(sql, url=parse_endpoint)
+    add_target(sql, url=_endpoint)
     sql.set_defaults(run=_sql)
 
 
@@ -28,6 +29,12 @@ def define_demo(demo: Parser) -> None:
     _add_shared_options(demo)
     demo.add_argument("--port", type=port_number, default=0, help="serve the endpoint at this port; 0 takes a free one")
     demo.set_defaults(run=_demo)
+
+
+def _endpoint(text: str) -> Endpoint:
+    if os.path.isfile(text):
+        raise argparse.ArgumentTypeError(f"{text!r} is a file; run its statements with trizone sql < FILE")
+    return parse_endpoint(text)
 
 
 def _add_shared_options(command: Parser) -> None:

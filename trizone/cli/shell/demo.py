@@ -112,7 +112,7 @@ def _kill(shell: Shell, node: str) -> None:
         raise CommandError(str(error), code=1) from None
     shell.remark(f"{node} is dead until you type \\restart.")
     if killed:
-        shell.remark("Without two of three copies, writes and strong reads fail. Try \\reads eventual.")
+        shell.remark("Without two of three copies, writes and strong reads time out. Try \\reads eventual.")
     else:
         shell.remark("The other two copies elect a leader where it led. Read again, and then try \\status.")
 

@@ -22,7 +22,7 @@ from prompt_toolkit.keys import Keys
 
 from trizone.cli.shell.completion import suggest
 from trizone.cli.shell.options import FORMATS
-from trizone.cli.shell.script import entries, is_complete
+from trizone.cli.shell.script import entries, is_complete, split_at_command
 from trizone.cli.shell.shell import Shell
 from trizone.errors import ClientError, CommandError
 from trizone.toolkit.terminal.text import printable
@@ -61,6 +61,9 @@ def converse(shell: Shell, history: History) -> None:
 
 
 def _run(shell: Shell, text: str) -> None:
+    if parts := split_at_command(text):
+        print("The statement before this command has no semicolon, so it is not run.", file=sys.stderr)
+        text = "".join(parts)
     try:
         for entry in entries([text]):
             shell.run(entry.text)
@@ -83,7 +86,7 @@ def _editing_keys() -> KeyBindings:
         is_choosing = buffer.complete_state is not None and buffer.complete_state.current_completion is not None
         if is_choosing:
             buffer.complete_state = None
-        elif is_complete(buffer.text):
+        elif is_complete(buffer.text) or split_at_command(buffer.text):
             buffer.validate_and_handle()
         else:
             buffer.newline(copy_margin=False)

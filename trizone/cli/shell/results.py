@@ -54,8 +54,11 @@ def _typed_text(item: Item) -> str:
     return orjson.dumps({"Item": item} if looks_wrapped else item).decode()
 
 
-def write_csv(items: Iterable[Item]) -> None:
-    """Write typed CSV. Any item may add a column, so the items wait in a temporary file until the last has come."""
+def write_csv(items: Iterable[Item], *, is_first: bool = True) -> None:
+    """Write typed CSV, with a byte order mark only before the first result.
+
+    Any item may add a column, so the items wait in a temporary file until the last has come.
+    """
     columns: dict[typed_csv.Column, None] = {}
     with tempfile.TemporaryFile() as waiting:
         for item in items:
@@ -67,7 +70,8 @@ def write_csv(items: Iterable[Item]) -> None:
             return
         waiting.seek(0)
         order = list(columns)
-        escapes = _write_without_controls(typed_csv.header_line(order))
+        header = typed_csv.header_line(order)
+        escapes = _write_without_controls(header if is_first else header.removeprefix("\ufeff"))
         for line in waiting:
             escapes += _write_without_controls(typed_csv.item_line(order, orjson.loads(line)))
     if escapes:

@@ -45,8 +45,8 @@ def entries(pieces: Iterable[str]) -> Iterator[ScriptEntry]:
         yield from complete
         if len(rest.text) > STATEMENT_LENGTH_MAX:
             raise CommandError(
-                f"The statement on line {rest.line} has no end within {STATEMENT_LENGTH_MAX:,} characters; "
-                "a semicolon or a closing quote may be missing.",
+                f"The statement on line {rest.line} has no end within {STATEMENT_LENGTH_MAX:,} characters. "
+                "DynamoDB accepts 8,192; write larger items with trizone table import, or add the missing ; or quote.",
                 code=1,
             )
     complete, rest = _split(ScriptEntry(rest.line, rest.text + "\n"))
@@ -69,6 +69,16 @@ def last_entry(text: str) -> str:
     """Return the unfinished statement or command at the end of the text."""
     _, rest = _split(ScriptEntry(1, text))
     return rest.text
+
+
+def split_at_command(text: str) -> tuple[str, str] | None:
+    """If a command on the last line follows an unfinished statement, return what precedes both, and that line."""
+    rest = last_entry(text)
+    statement, _, line = rest.rpartition("\n")
+    is_outside_quotes = _end_of(_STATEMENT, statement, 0) == len(statement)
+    if statement and is_outside_quotes and _COMMAND.match(line.lstrip() + "\n"):
+        return text.removesuffix(rest), line
+    return None
 
 
 def without_text(statement: str) -> str:

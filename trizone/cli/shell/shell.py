@@ -17,7 +17,7 @@ from trizone.cli.shell.statements import IN_DOUBT, Execution, described
 from trizone.cluster.runtime.text_files import closest, suggestion
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.values import Item
-from trizone.errors import CommandError
+from trizone.errors import CommandError, UnreachableError
 from trizone.toolkit.client.cluster_client import ClusterClient
 from trizone.toolkit.client.destination import server_kind
 from trizone.toolkit.client.router_client import RouterClient
@@ -56,6 +56,7 @@ class Shell:
         self.options = options
         self.commands = list(commands)
         self.has_quit = False
+        self._has_written_csv = False
         self._last_start = time.monotonic()
         self._pager: Callable[[], bool] | None = None
         if isinstance(cluster.target, Endpoint) and server_kind(cluster.target.host) == "aws":
@@ -114,7 +115,8 @@ class Shell:
             case "table":
                 results.write_table(items, first_columns, self._pager)
             case "csv":
-                results.write_csv(items)
+                results.write_csv(items, is_first=not self._has_written_csv)
+                self._has_written_csv = True
             case name:
                 results.write_json(items, is_typed=name == "typed-json")
 
@@ -135,7 +137,11 @@ class Shell:
             self.client.close()
             self.client = RouterClient(self.client.endpoint, self.client.variables)
             unsigned = RouterClient(self.client.endpoint, {**self.client.variables, "AWS_ACCESS_KEY_ID": ""})
-            unsigned.probe()
+            try:
+                unsigned.probe()
+            except UnreachableError:
+                advice = "If it was restarted with other options, start the shell again."
+                raise CommandError(f"The cluster at {self.endpoint} does not answer. {advice}", code=1) from None
             if unsigned.headers.get(CLUSTER_HEADER) != self._cluster_tag:
                 raise CommandError(f"Another server has taken over {self.endpoint}; start the shell again for it.", 1)
         self._last_start = time.monotonic()

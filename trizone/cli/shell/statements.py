@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import sys
+import threading
 import time
 from collections.abc import Iterator
 from contextlib import suppress
@@ -12,7 +14,7 @@ from trizone.api.partiql.parse import Parsed, parse
 from trizone.api.partiql.planning import plan_select
 from trizone.api.partiql.statements import Select, TableReference, source_of
 from trizone.cli.shell.schema import SAMPLE_ITEMS, Names
-from trizone.cli.shell.syntax_advice import syntax_advice
+from trizone.cli.shell.syntax_advice import empty_result_advice, syntax_advice
 from trizone.cluster.runtime.text_files import closest, suggestion
 from trizone.dynamo.definition.spec import TableSpec
 from trizone.dynamo.errors import ApiError
@@ -21,6 +23,10 @@ from trizone.toolkit.client.dynamo_client import UNSIGNED, DynamoClient
 from trizone.toolkit.client.endpoint_client import reported_units
 from trizone.toolkit.terminal.progress import clear_progress, replace_line, warn
 
+RETRY_S: Final = 10.0
+"""A read that fails after this long is not retried. A router has then already waited for an election itself."""
+SILENT_S: Final = 1.0
+"""How long a terminal shows nothing while a request waits."""
 IN_DOUBT: Final = "The statement may have been applied; check that before you repeat it."
 
 
@@ -41,6 +47,7 @@ class Execution:
         self._count = 0
         self._units = 0.0
         self._waited_s = 0.0
+        self._asked_at = 0.0
         self._is_finished = False
         self._retried: set[str] = set()
 
@@ -76,7 +83,8 @@ class Execution:
             return f"Done in {time_text}, {units}."
         count = f"{self._count:,} {'item' if self._count == 1 else 'items'}"
         stopped = "" if self._is_finished else " Stopped before the end."
-        return f"{count} in {time_text}, {units}{self._access_path()}.{stopped}"
+        advice = "" if self._count else empty_result_advice(self._text)
+        return f"{count} in {time_text}, {units}{self._access_path()}.{stopped} {advice}".rstrip()
 
     def explain(self, error: ApiError) -> str:
         """Return the error as a sentence, with advice for the mistakes that are usual in a shell."""
@@ -86,7 +94,10 @@ class Execution:
         sentence = described(error)
         if self._is_in_doubt(error):
             return f"{sentence} {IN_DOUBT}"
-        if error.type != "ValidationException" or self._parsed is not None:
+        if error.type == "ConditionalCheckFailedException":
+            return f"{sentence} No item has this key, or it does not match the rest of WHERE."
+        is_malformed = self._parsed is None or (self._select and self._select.projection_fault)
+        if error.type != "ValidationException" or not is_malformed:
             return sentence
         return f"{sentence} {syntax_advice(self._text)}".rstrip()
 
@@ -117,19 +128,24 @@ class Execution:
         """Fetch the next page. A scan may read long without finding anything, so a terminal sees its progress."""
         if self._units and not self._is_finished:
             replace_line(f"Reading: {self._count:,} items and {self._units:,.0f} read units so far. Ctrl-C stops.")
-        started = time.monotonic()
+        notice = threading.Timer(SILENT_S, replace_line, ["Waiting for the cluster. Ctrl-C stops."])
+        if sys.stderr.isatty():
+            notice.start()
+        self._asked_at = time.monotonic()
         try:
             return next(pages, None)
         finally:
-            self._waited_s += time.monotonic() - started
+            self._waited_s += time.monotonic() - self._asked_at
+            notice.cancel()
             clear_progress()
 
     def _is_in_doubt(self, error: ApiError) -> bool:
         return not self.is_read and error.status >= 500
 
     def _before_retry(self, error: ApiError) -> None:
-        """Raise the error of a write that may have been applied, as not every table recognises a retry. Else warn."""
-        if self._is_in_doubt(error):
+        """Warn of a retry, or raise the error instead. Not every table recognises the retry of an applied write."""
+        is_overdue = error.status >= 500 and time.monotonic() - self._asked_at > RETRY_S
+        if is_overdue or self._is_in_doubt(error):
             raise error
         if error.type not in self._retried:
             self._retried.add(error.type)

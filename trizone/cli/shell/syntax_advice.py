@@ -1,4 +1,4 @@
-"""Names the usual mistakes in a statement that does not parse, where DynamoDB's message says little. Pure."""
+"""Names the usual mistakes in a statement, where DynamoDB's message says little. Pure."""
 
 from __future__ import annotations
 
@@ -22,8 +22,16 @@ def syntax_advice(statement: str) -> str:
         return "PartiQL changes only items: see \\create in \\help, and trizone table delete."
     if re.match(r"insert\b", words, re.IGNORECASE):
         return "An item is written as in INSERT INTO shop VALUE {'PK': 'a', 'price': 1}, with single quotes."
-    if hyphenated := re.search(r"\b(?:from|update)\s+(\w+-[\w-]*)", words, re.IGNORECASE):
-        return f'A name with a hyphen needs quotes: write "{hyphenated[1]}".'
+    if hyphenated := re.search(r"\b(?:from|update)\s+([\w.]+-[\w.-]*)", words, re.IGNORECASE):
+        return f'A name with a hyphen needs quotes: write "{hyphenated[1]}", or "TABLE"."INDEX" for an index.'
+    if re.search(r"\b(count|sum|avg|min|max)\s*\(", words, re.IGNORECASE):
+        return "DynamoDB has no aggregates; \\tables shows each table's number of items."
     if reserved := [word for word in re.findall(r"\w+", words) if word.lower() in RESERVED]:
         return f'{reserved[0]} is a reserved word; as a name, write "{reserved[0]}".'
     return ""
+
+
+def empty_result_advice(statement: str) -> str:
+    """Return a sentence on why a SELECT may have found nothing, or "" if there is no sign of a mistake."""
+    compares_with_name = re.search(r'[=<>]\s*"', re.sub(r"'[^']*'", "", statement))
+    return "Double quotes name an attribute; a string has single ones." if compares_with_name else ""

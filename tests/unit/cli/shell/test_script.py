@@ -4,7 +4,7 @@ from random import Random
 
 import pytest
 
-from trizone.cli.shell.script import STATEMENT_LENGTH_MAX, ScriptEntry, entries, is_complete
+from trizone.cli.shell.script import STATEMENT_LENGTH_MAX, ScriptEntry, entries, is_complete, split_at_command
 from trizone.errors import CommandError
 
 SCRIPT = """\ufeff-- a comment; it's first
@@ -78,3 +78,16 @@ def test_enter_runs_what_is_complete(text):
 @pytest.mark.parametrize("text", ["DELETE FROM t WHERE a = 1", "SELECT ';", "SELECT 1 -- ;", "SELECT 1; SELECT 2"])
 def test_enter_continues_what_is_unfinished(text):
     assert not is_complete(text)
+
+
+@pytest.mark.parametrize(
+    ("text", "parts"),
+    [
+        ("SELECT 1; DELETE FROM t\n\\quit", ("SELECT 1; ", "\\quit")),
+        ("SELECT 'a\n\\quit", None),
+        ("SELECT 1;\n\\quit", None),
+        ("SELECT *\nFROM t", None),
+    ],
+)
+def test_a_command_after_an_unfinished_statement_is_found_outside_quotes(text, parts):
+    assert split_at_command(text) == parts
