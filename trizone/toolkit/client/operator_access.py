@@ -4,6 +4,7 @@ TLS.
 
 from __future__ import annotations
 
+import asyncio
 import dataclasses
 import getpass
 import os
@@ -12,7 +13,7 @@ import time
 from collections.abc import AsyncIterator, Iterator, Mapping, Sequence
 from contextlib import asynccontextmanager, contextmanager, suppress
 from pathlib import Path
-from typing import TypeVar
+from typing import Any, TypeVar
 
 import msgspec
 
@@ -91,6 +92,8 @@ def _login() -> str:
 @asynccontextmanager
 async def operator_transport(settings: Settings, security: Security | None = None) -> AsyncIterator[Transport]:
     """Yield a gRPC transport that authenticates as the operator or with `security`, and close it afterwards."""
+    loop = asyncio.get_running_loop()
+    loop.set_exception_handler(loop.get_exception_handler() or _ignore_late_grpc_events)
     transport: Transport = GrpcTransport(security or operator_security(settings), timer_scale=settings.timer_scale)
     # A fork's catalog may still have addresses of the original's nodes.
     if settings.fork or settings.timer_scale > 1:
@@ -99,6 +102,16 @@ async def operator_transport(settings: Settings, security: Security | None = Non
         yield transport
     finally:
         await transport.close()
+
+
+def _ignore_late_grpc_events(loop: asyncio.AbstractEventLoop, context: dict[str, Any]) -> None:
+    """Report a loop's errors as usual, except gRPC's failure to pass an event on to an earlier, closed loop.
+
+    A command that waits has a loop for each attempt, and gRPC cannot cancel a wait for a channel to connect.
+    """
+    is_of_grpc = "PollerCompletionQueue" in repr(context.get("handle"))
+    if not (is_of_grpc and isinstance(context.get("exception"), RuntimeError)):
+        loop.default_exception_handler(context)
 
 
 def settings_in(
