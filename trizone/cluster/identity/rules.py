@@ -31,7 +31,8 @@ _CLUSTER = attrgetter("cluster_id", "fork", "launch", "history")
 _FORK = "stop it and run `trizone cluster fork`"
 REMEDIES = {
     RefusalCause.WRONG_PEER: (
-        "The caller looks the name up again. If this lasts, start the process that it wants, or correct its address."
+        "The caller looks the name up again. If the process that it wants has been replaced, this ends with the "
+        "rebuild. Otherwise start that process, or correct its address."
     ),
     RefusalCause.OTHER_CLUSTER: "Give each process its own cluster's settings, and start the nodes that are missing.",
     RefusalCause.OTHER_HISTORY: (

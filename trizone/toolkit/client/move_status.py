@@ -58,9 +58,9 @@ def describe_moves(moves: Sequence[MoveStatus], limit: int = MOVES_NAMED) -> Ite
     for each in moves[:limit]:
         what = "The leader" if each.kind == "leader" else "A replica"
         why = f": {_EXPLANATIONS[each.reason]}" if each.reason in _EXPLANATIONS else ""
-        yield (
-            f"{what} of partition {each.partition} of {each.table or INTERNAL_NAME} moves "
-            f"from {each.source} to {each.target} ({each.reason}){why}."
-        )
+        move = f"moves from {each.source} to {each.target} ({each.reason}){why}"
+        if each.source == each.target:  # a node with an empty disk joins as a new one, under its old name
+            move = f"is rebuilt on {each.target}"
+        yield f"{what} of partition {each.partition} of {each.table or INTERNAL_NAME} {move}."
     if len(moves) > limit:
         yield f"trizone status --details lists all {len(moves):,} moves."
