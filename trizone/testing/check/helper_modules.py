@@ -5,8 +5,8 @@ that alone does not make a helper. A module is one if any of these holds:
 
 - It has the comment "trizone: test code".
 - Its name or folder says so, as `testutils` does.
-- Only test code imports it, no test is named after it, and it is no entry point. It must also import a test framework,
-  or have a name or folder such as `helpers` or `factories`.
+- A test imports it and only test code does, no test is named after it, and it is no entry point. It must also import a
+  test framework, or have a name or folder such as `helpers` or `factories`.
 
 The comment "trizone: application code" overrides the last two.
 """
@@ -39,8 +39,12 @@ _SUGGESTIVE_NAME: Final = re.compile(
     r"(?:^|-)(?:(?:helper|util|fixture|seed|seeder|mock|fake|stub|testdata)s?"
     r"|factory|factories|utilities|support|seeding|harness|setup|teardown|cleanup|testing|e2e)(?:-|$)"
 )
+_STEPS: Final = frozenset(("setup", "teardown", "cleanup"))
+"""As a folder's name, these are more likely to be those of a function of the application."""
 _TEST_WORDS: Final = frozenset(("test", "tests", "spec"))
-_ENTRY_POINT: Final = re.compile(r"\b(?:lambda_|lambda)?handler\b\s*[(=:,}]|__main__|require\.main|^#!", re.IGNORECASE)
+_ENTRY_POINT: Final = re.compile(
+    r"handler\b\s*[(=:,}]|\(\s*event\b[^()]*,\s*_?context\b|__main__|require\.main|^#!", re.IGNORECASE
+)
 _FRAMEWORKS: Final = frozenset(
     (
         *("pytest", "pytest_asyncio", "unittest", "moto", "hypothesis"),
@@ -83,7 +87,7 @@ class HelperModules:
 
     def is_helper(self, file: str) -> bool:
         """Return whether a file that is no test belongs to the tests all the same."""
-        return self._is_helper(file, {file})
+        return self._is_helper(file, {file}) and (self._is_declared(file) or self._is_used_by_a_test(file, {file}))
 
     def helpers(self) -> list[str]:
         """Return all such files."""
@@ -95,9 +99,9 @@ class HelperModules:
             return comment[1] == "test"
         module = _module_of(file)
         names = ["-".join(_words(each)) for each in module]
-        if _HELPER_FOLDERS.intersection(module) or any(map(_HELPER_NAME.search, names)):
+        if self._is_declared(file):
             return True
-        is_suggested = any(map(_SUGGESTIVE_NAME.search, names)) or self._imports_a_framework(file)
+        is_suggested = _suggests_a_helper(names) or self._imports_a_framework(file)
         if not is_suggested or _ENTRY_POINT.search(self._text(file)) or _words(module[-1]) in self._tested_names:
             return False
         for importer in self._importers(module):
@@ -106,6 +110,21 @@ class HelperModules:
                 if not self._is_helper(importer, seen):
                     return False
         return True
+
+    def _is_declared(self, file: str) -> bool:
+        """Return whether a comment or the beginning of a name says that it serves tests, whoever imports it."""
+        module = _module_of(file)
+        is_named = any(_HELPER_NAME.match("-".join(_words(each))) for each in module)
+        return is_named or bool(_HELPER_FOLDERS.intersection(module) or _COMMENT.search(self._text(file)))
+
+    def _is_used_by_a_test(self, file: str, seen: set[str]) -> bool:
+        """Return whether a chain of imports leads to it from test code. Without one, an import may have been missed."""
+        for importer in self._importers(_module_of(file)):
+            if importer not in seen:
+                seen.add(importer)
+                if self._is_test(importer) or self._is_declared(importer) or self._is_used_by_a_test(importer, seen):
+                    return True
+        return False
 
     def _imports_a_framework(self, file: str) -> bool:
         if not any(each in self._text(file) for each in _FRAMEWORKS):
@@ -136,6 +155,13 @@ class HelperModules:
         with suppress(OSError, ValueError), FileIO(self._root / file) as source:
             return read_limited(source).decode(errors="replace")
         return ""
+
+
+def _suggests_a_helper(names: list[str]) -> bool:
+    """Return whether a word of the module's own name, or the whole name of one of its folders, is that of a helper."""
+    *folders, own = names
+    is_in_folder = any(_SUGGESTIVE_NAME.fullmatch(each) and each not in _STEPS for each in folders)
+    return is_in_folder or bool(_SUGGESTIVE_NAME.search(own)) or any(map(_HELPER_NAME.search, names))
 
 
 def _words(name: str) -> tuple[str, ...]:

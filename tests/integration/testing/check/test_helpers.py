@@ -43,9 +43,10 @@ def test_only_the_application_has_frames_in_javascript(tmp_path):
     for name in files:
         (project / name).parent.mkdir(parents=True, exist_ok=True)
         (project / name).write_text("module.exports = (stacks) => stacks.currentStack().application;")
+    modules = ", ".join(f"require('./{name}')" for name in files)
     (project / "shop.test.js").write_text(
         f"const stacks = require({json.dumps(str(tmp_path / 'hook/stacks.cjs'))});"
-        f"const frames = {json.dumps(files)}.flatMap((name) => require(`./${{name}}`)(stacks));"
+        f"const frames = [{modules}].flatMap((each) => each(stacks));"
         "console.log(frames.map((each) => each.file).join());"
     )
     hook = NodeHook(tmp_path / "hook", project, dummy_environment({}, "http://127.0.0.1:1", "us-east-1"))
