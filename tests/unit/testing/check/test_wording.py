@@ -7,6 +7,8 @@ from unittest.mock import Mock
 import pytest
 from botocore.exceptions import ParamValidationError
 
+from trizone.dynamo.errors import transaction_canceled
+from trizone.testing.check.kinds.conflict import SIGNS_OF_THE_ERROR
 from trizone.testing.check.model import Exchange, Origin
 from trizone.testing.check.plugin.results import failure_cause
 from trizone.testing.check.recording.exchanges import note_reply
@@ -56,3 +58,9 @@ def test_the_codes_of_a_reply_say_whether_a_condition_has_failed(error, members,
     exchange = Exchange(None, Origin(), "PutItem", "t", "", "", [])
     note_reply(exchange, 400, json.dumps({"__type": f"com.amazonaws#{error}", **members}).encode(), {})
     assert exchange.is_condition_failed is is_condition_failed
+
+
+def test_a_cut_off_quote_of_a_cancellation_is_recognised():
+    error = transaction_canceled([{"Code": "TransactionConflict"}])
+    for quote in (error.type, error.message[:30], error.message[-25:]):
+        assert any(sign in quote for sign in SIGNS_OF_THE_ERROR), quote

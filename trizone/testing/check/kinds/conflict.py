@@ -18,8 +18,11 @@ from trizone.testing.check.targets import CallRoute
 
 RETRY_WITHIN: Final = 3
 """Where calls are unknown: how many requests after a conflict may be its retry, which may first read again."""
-_CONFLICT_CODES: Final = ("TransactionCanceled", "TransactionConflict")
-"""The API's codes for the error and for its reason. Every SDK names its exception after the first."""
+SIGNS_OF_THE_ERROR: Final = ("TransactionCancel", "TransactionConflict", "Transaction cancelled")
+"""What a test's output has if it quotes DynamoDB's response: the error's code, its reason's, or the start of its text.
+
+An assertion may cut the rest off. A sign only ever weakens a verdict.
+"""
 ADVICE: Final = {
     "conflict": FindingAdvice(
         "A transaction is cancelled whenever another write touches one of its items at the same time.",
@@ -56,7 +59,7 @@ def _judge(case: Case) -> SiteVerdict | None:
     if case.has_raised or has_noticed(case, hit) or any(each.has_raised for each in case.endings()):
         return None
     # Without the result of the call, a failure that names the error may be that error itself.
-    names_the_error = any(each in case.run.output for each in _CONFLICT_CODES)
+    names_the_error = any(each in case.run.output for each in SIGNS_OF_THE_ERROR)
     may_be_passed_on = not case.endings() and case.has_failed and names_the_error
     dynamodb = f"cancelled {request_text(hit)}, because another request was writing one of its items."
     code = "neither tried again nor told its caller."
