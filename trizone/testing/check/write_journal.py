@@ -39,11 +39,12 @@ LISTED_PATHS_MAX: Final = 100_000
 class _Note(NamedTuple):
     """A path's state before its first change.
 
-    For "prefix", all files whose paths begin with `path` are new. "unknown" and "uncopied" paths are left alone.
+    For "prefix", all files whose paths begin with `path` are new. "unknown" and "uncopied" paths are left alone. So
+    is a "displaced" file, onto which the only copy of another was moved. A "backup" is a copy of the file in `content`.
     """
 
     path: str
-    state: Literal["absent", "file", "folder", "link", "prefix", "unknown", "uncopied"]
+    state: Literal["absent", "file", "folder", "link", "prefix", "unknown", "uncopied", "displaced", "backup"]
     content: str = ""
     """The path of a file's copy, or a link's target."""
     mode: int = 0
@@ -125,14 +126,23 @@ class WriteJournal:
                 if self._is_replaceable(each):
                     self._note(moved)
                 else:
-                    self._save(_Note(moved, "unknown"), "w")
+                    earlier = self._note_of(moved)
+                    has_copy = earlier.state in ("file", "displaced")
+                    self._save(earlier._replace(state="displaced" if has_copy else "unknown"), "w")
+
+    def before_copy(self, source: str, target: str) -> None:
+        """Note that the target may be a backup. It is kept if its source is changed and cannot be put back."""
+        source, target = os.path.realpath(source), os.path.realpath(target)
+        if self.guards(target) and os.stat(source).st_mtime_ns < self._begun_at_ns:
+            with FileIO(self._file_of(target).with_suffix(".backup.json"), "w") as file:
+                file.write(json.dumps(_Note(target, "backup", source)._asdict()).encode())
 
     def keep_first_run(self) -> None:
         """Copy what the latest run has left. A later one may remove that unseen, as with `rm -rf` in a script."""
         self.list_existing()
         copies = self._folder / "first"
         copies.mkdir()
-        for number, note in enumerate(self._read()):
+        for number, note in enumerate(each for each in self._read() if each.state != "backup"):
             for index, path in enumerate(_paths_of(note)):
                 with suppress(OSError):
                     self._first_run.append(_state_of(path, copies / f"{number}.{index}"))
@@ -141,7 +151,10 @@ class WriteJournal:
         """Put back what the run has changed. A new folder stays if somebody else has put a file into it."""
         notes = self._read()
         found_absent = {path for each in notes if each.state in ("absent", "prefix") for path in _paths_of(each)}
-        for path in sorted(found_absent - self._existing, reverse=True):
+        restorable = {each.path for each in notes if each.state == "file"}
+        backups = (each for each in notes if each.state == "backup" and each.content not in restorable)
+        needed = {each.path for each in backups if not os.path.exists(each.content) or self._has_changed(each.content)}
+        for path in sorted(found_absent - self._existing - needed, reverse=True):
             with suppress(OSError):
                 if _entry(path) == path:  # no link has taken the place of one of its folders
                     _remove(path)
@@ -156,7 +169,7 @@ class WriteJournal:
         if not self.guards(path) or os.access(file := self._file_of(path), os.F_OK):
             return
         self._note(os.path.dirname(path))
-        if os.path.lexists(path) and os.lstat(path).st_ctime_ns > self._begun_at_ns:  # changed by an unseen process
+        if os.path.lexists(path) and self._has_changed(path):  # by an unseen process
             self._save(_Note(path, "unknown"), "x")
             return
         # The copy comes first, so that no other thread or process can find the note and write meanwhile.
@@ -166,9 +179,15 @@ class WriteJournal:
         """Return whether nothing is lost if the file is deleted after a move: it is put back, or is this run's own."""
         if not self.guards(path):
             return os.lstat(path).st_mtime_ns >= self._begun_at_ns
+        return self._note_of(path).state not in ("unknown", "uncopied", "displaced")
+
+    def _has_changed(self, path: str) -> bool:
+        return os.lstat(path).st_ctime_ns > self._begun_at_ns
+
+    def _note_of(self, path: str) -> _Note:
         with suppress(OSError, ValueError), FileIO(self._file_of(path)) as file:
-            return json.loads(file.read())["state"] not in ("unknown", "uncopied")
-        return False
+            return _Note(**json.loads(file.read()))
+        return _Note(path, "unknown")
 
     def _file_of(self, path: str) -> Path:
         return self.notes / f"{sha256(os.fsencode(path)).hexdigest()}.json"
@@ -190,6 +209,8 @@ class WriteJournal:
         problem = ""
         if note.state == "uncopied":
             problem = f"it has over {COPY_BYTES_MAX >> 20} MB, or could not be copied"
+        elif note.state == "displaced":
+            problem = "it may now be the only copy of a file that was moved there"
         elif note.state in ("file", "folder", "link") and _entry(note.path) != note.path:
             problem = "one of its folders has become a link"
         else:
@@ -200,7 +221,7 @@ class WriteJournal:
         if not problem or note.path in self.warnings:
             return
         warning = f"Warning: a rerun has changed {note.path}, which cannot be put back: {problem}."
-        if note.state == "file":
+        if note.state in ("file", "displaced"):
             with suppress(OSError):
                 saved = os.path.join(tempfile.mkdtemp(prefix="saved-by-trizone-"), os.path.basename(note.path))
                 warning += f" Its earlier content is in {shutil.copyfile(note.content, saved)}."

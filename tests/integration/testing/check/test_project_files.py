@@ -218,6 +218,12 @@ os.link("linked", "replaced")
 shutil.rmtree("old")
 os.symlink("../shared", "old")
 open("large", "a").write("more")
+shutil.copyfile("edited", "edited.bak")
+run("echo changed > edited; echo unseen > by-a-child", shell=True)
+os.rename("moved/file", "file.bak")
+os.rename("by-a-child", "moved/file")
+Path("linked").touch()
+Path("linked").write_text("by the test")
 """
 RISKY_IN_NODE = """
 const { execSync } = require("node:child_process");
@@ -232,6 +238,12 @@ fs.linkSync("linked", "replaced");
 fs.rmSync("old", { recursive: true });
 fs.symlinkSync("../shared", "old");
 fs.appendFileSync("large", "more");
+fs.copyFileSync("edited", "edited.bak");
+execSync("echo changed > edited; echo unseen > by-a-child");
+fs.renameSync("moved/file", "file.bak");
+fs.renameSync("by-a-child", "moved/file");
+fs.utimesSync("linked", 1, 1);
+fs.writeFileSync("linked", "by the test");
 """
 GUARDED = """
 import os, shutil, sys
@@ -253,11 +265,13 @@ def guarded(project, changes, *, check=True):
 
 
 @pytest.mark.parametrize("language", ["python", pytest.param("node", marks=needs_node)])
-def test_the_undo_destroys_no_only_copy_and_writes_through_no_link(language, tmp_path, project):
+def test_the_undo_destroys_no_only_copy_and_writes_through_no_link(language, tmp_path, project, monkeypatch):
     """The scripts pause for the coarse clock of files, so that the other program's changes come after the start."""
     (tmp_path / "outside").write_text("outside")
     os.utime(tmp_path / "outside", (1, 1))
     (tmp_path / "shared").mkdir()
+    monkeypatch.setenv("TMPDIR", str(tmp_path))
+    monkeypatch.setattr("tempfile.tempdir", None)
     expected = {name: state[0] for name, state in files_in(project).items() if isinstance(state, tuple)}
     with (project / "large").open("w") as large:
         large.truncate(COPY_BYTES_MAX + 1)
@@ -270,7 +284,8 @@ def test_the_undo_destroys_no_only_copy_and_writes_through_no_link(language, tmp
         hook.journal.undo()
         warnings = " ".join(hook.journal.warnings.values())
     expected["backup"] = expected.pop("removed")
-    expected["moved-in"] = "outside"
+    expected |= {"moved-in": "outside", "edited.bak": "edited", "edited": "changed\n", "moved/file": "unseen\n"}
+    assert [each.read_text() for each in tmp_path.glob("saved-by-trizone-*/file")] == ["moved/file"]
     assert {name: (project / name).read_text() for name in expected} == expected
     assert not list((tmp_path / "shared").iterdir())
     assert "large, which cannot be put back: it has over 32 MB" in warnings

@@ -19,7 +19,10 @@ from typing import IO, Any, Final
 from trizone.testing.check.write_journal import WriteJournal
 
 _EVENTS: Final = frozenset(
-    ("open", "os.truncate", "os.mkdir", "os.link", "os.symlink", "os.remove", "os.rmdir", "shutil.rmtree", "os.rename")
+    (
+        *("open", "os.truncate", "os.utime", "os.chmod", "os.mkdir", "os.link", "os.symlink"),
+        *("os.remove", "os.rmdir", "shutil.rmtree", "os.rename", "shutil.copyfile"),
+    )
 )
 _CHANGING: Final = os.O_WRONLY | os.O_RDWR | os.O_CREAT | os.O_TRUNC
 _FILE_TYPES: Final = frozenset((TextIOWrapper, BufferedWriter))
@@ -62,10 +65,15 @@ class FileGuard:
             match event, *arguments:
                 case ("open", path, _, int(flags)) if flags & _CHANGING:
                     journal.before_write(os.fsdecode(path))
-                case ("os.truncate", path, *_):
+                case ("os.truncate", path, *_) | ("os.utime" | "os.chmod", path, *_, -1):
                     journal.before_write(os.fsdecode(path))
-                case ("os.mkdir", path, _, -1) | ("os.symlink", _, path, -1) | ("os.link", _, path, _, -1):
+                case ("os.mkdir", path, _, -1) | ("os.symlink", _, path, -1):
                     journal.before_creation(os.fsdecode(path))
+                case ("os.link", source, target, -1, -1):
+                    journal.before_write(os.fsdecode(source))  # a new link counts as a change of the file
+                    journal.before_creation(os.fsdecode(target))
+                case ("shutil.copyfile", source, target):
+                    journal.before_copy(os.fsdecode(source), os.fsdecode(target))
                 case ("os.remove" | "os.rmdir", path, -1) | ("shutil.rmtree", path, None) | ("shutil.rmtree", path):
                     journal.before_removal(os.fsdecode(path))
                 case ("os.rename", source, target, -1, -1):

@@ -253,8 +253,11 @@ class CheckPlugin:
             except BaseException:
                 # After Ctrl-C pytest would tear down only at its end, when the files have been put back. A fixture
                 # that restores a file from its own backup would then remove the original.
-                with suppress(Exception):
-                    item.session._setupstate.teardown_exact(None)
+                try:
+                    with suppress(Exception):
+                        item.session._setupstate.teardown_exact(None)
+                finally:
+                    item.session._setupstate.stack.clear()  # after a second Ctrl-C
                 raise
             return {test: self._end()}
 

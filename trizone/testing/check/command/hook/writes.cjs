@@ -10,6 +10,7 @@ const { settings, stringify } = require("./channel.cjs");
 
 const { notes, guarded, unguarded, unguardedNames, copyBytesMax } = settings.journal;
 const real = { ...fs, realpathSync: fs.realpathSync.native }; // a test may replace them
+const { parse } = JSON;
 const CHANGING = fs.constants.O_WRONLY | fs.constants.O_RDWR | fs.constants.O_CREAT | fs.constants.O_TRUNC;
 
 function guards(file) {
@@ -47,10 +48,14 @@ function noteFile(file) {
   return path.join(notes, `${createHash("sha256").update(file).digest("hex")}.json`);
 }
 
-function save(note, flags = "wx") {
+function noteOf(file) {
+  return real.existsSync(noteFile(file)) ? parse(real.readFileSync(noteFile(file), "utf8")) : { state: "unknown" };
+}
+
+function save(note, flags = "wx", file = noteFile(note.path)) {
   let descriptor;
   try {
-    descriptor = real.openSync(noteFile(note.path), flags);
+    descriptor = real.openSync(file, flags);
   } catch {
     return; // another process has been faster
   }
@@ -91,7 +96,7 @@ function stateOf(file) {
 /** Returns whether nothing is lost if the file is deleted after a move: it is put back, or is this run's own. */
 function isReplaceable(file) {
   if (!guards(file)) return statusOf(file).mtimeMs >= begunMs();
-  return !/"state": ?"(unknown|uncopied)"/.test(real.readFileSync(noteFile(file), "utf8"));
+  return !["unknown", "uncopied", "displaced"].includes(noteOf(file).state);
 }
 
 function beforeWrite(file) {
@@ -115,7 +120,21 @@ function beforeRemoval(file) {
 function beforeCopy(source, target) {
   const [from, to] = [source, target].map((each) => entry(absolute(each)));
   if (!guards(to)) return;
-  for (const each of tree(from)) note(to + each.slice(from.length));
+  for (const each of tree(from)) noteCopy(each, to + each.slice(from.length));
+}
+
+/** Notes a copy's target, which is kept as a backup if its source is changed and cannot be put back. */
+function noteCopy(source, target) {
+  note(target);
+  const status = statusOf(source);
+  if (guards(target) && status.isFile() && status.mtimeMs < begunMs()) {
+    save({ path: target, state: "backup", content: source }, "w", `${noteFile(target)}.backup.json`);
+  }
+}
+
+function beforeLink(source, target) {
+  beforeWrite(source); // a new link counts as a change of the file
+  beforeCreation(target);
 }
 
 function beforeMove(source, target) {
@@ -124,8 +143,10 @@ function beforeMove(source, target) {
   if (!guards(to)) return;
   for (const each of tree(from)) {
     const moved = to + each.slice(from.length);
+    const earlier = noteOf(moved);
+    const state = ["file", "displaced"].includes(earlier.state) ? "displaced" : "unknown";
     if (isReplaceable(each)) note(moved);
-    else save({ path: moved, state: "unknown" }, "w");
+    else save({ ...earlier, path: moved, state }, "w");
   }
 }
 
@@ -135,9 +156,11 @@ const BEFORE = {
   writeFile: beforeWrite,
   appendFile: beforeWrite,
   truncate: beforeWrite,
-  copyFile: (_, target) => beforeWrite(target),
+  utimes: beforeWrite,
+  chmod: beforeWrite,
+  copyFile: (source, target) => noteCopy(resolved(absolute(source)), resolved(absolute(target))),
   mkdir: beforeCreation,
-  link: (_, target) => beforeCreation(target),
+  link: beforeLink,
   symlink: (_, target) => beforeCreation(target),
   unlink: beforeRemoval,
   rmdir: beforeRemoval,
