@@ -32,7 +32,9 @@ class SavedSearch(msgspec.Struct, frozen=True, omit_defaults=True):
 
 
 def saved_search(text: str, table: TableSpec) -> SavedSearch:
-    """Parse the value of `PARAMETER`. What is damaged, writes, or does not fit the table gives an empty search."""
+    """Parse the value of `PARAMETER`. What is long, damaged, a write or unfit for the table gives no search."""
+    if len(text) > TEXT_BYTES_MAX:
+        return SavedSearch()
     try:
         saved = msgspec.json.decode(text, type=SavedSearch)
     except (msgspec.DecodeError, RecursionError):

@@ -44,6 +44,6 @@ def test_a_write_or_a_search_that_does_not_fit_is_dropped(search):
     assert reloaded(search) == SavedSearch()
 
 
-@pytest.mark.parametrize("text", ["", "{", "[]", '{"keys": 1}'])
+@pytest.mark.parametrize("text", ["", "{", "[]", '{"keys": 1}', '{"descending": true}' + " " * 3_000])
 def test_a_damaged_address_is_no_search(text):
     assert saved_search(text, TABLE) == SavedSearch()
