@@ -83,7 +83,7 @@ def test_the_prompt_needs_no_history_and_a_command_ends_an_unfinished_statement(
         assert "Reads are strongly consistent" in answer(terminal, "\\reads")
         terminal.type("delete from events\r")
         terminal.expect("End with ;")
-        terminal.type("exit\r")
+        terminal.type("\\quit\r")
         terminal.expect("has no semicolon, so it is not run")
         assert terminal.wait() == 0
 

@@ -222,7 +222,7 @@ def test_a_failed_read_is_retried_only_within_the_time_limit(limit_s, code, clus
 
 @pytest.mark.usefixtures("orders")
 def test_only_the_first_csv_has_a_byte_order_mark(sql):
-    output = sql("SELECT PK FROM orders; SELECT SK FROM orders", "--format", "csv")
+    output = sql("SELECT absent FROM orders; SELECT PK FROM orders; SELECT SK FROM orders", "--format", "csv")
     assert (output.count("(S)"), output.rfind("\ufeff")) == (2, 0)
 
 

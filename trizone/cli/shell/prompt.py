@@ -118,7 +118,8 @@ class _ShellCompleter(Completer):
     def get_completions(self, document: Document, complete_event: CompleteEvent) -> Iterator[Completion]:  # noqa: ARG002
         """Yield what may replace the word at the cursor."""
         commands = {command.name: self._choices(command.usage) for command in self._shell.commands}
-        with suppress(ClientError):
+        with suppress(ClientError, CommandError):
+            self._shell.reconnect_after_pause()
             found = suggest(document.text_before_cursor, document.text_after_cursor, self._shell.names, commands)
             yield from (Completion(text, -found.length) for text in found.texts)
 

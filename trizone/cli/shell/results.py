@@ -54,8 +54,8 @@ def _typed_text(item: Item) -> str:
     return orjson.dumps({"Item": item} if looks_wrapped else item).decode()
 
 
-def write_csv(items: Iterable[Item], *, is_first: bool = True) -> None:
-    """Write typed CSV, with a byte order mark only before the first result.
+def write_csv(items: Iterable[Item], *, is_first: bool = True) -> bool:
+    """Write typed CSV, and return whether there was any. Only the first result has a byte order mark.
 
     Any item may add a column, so the items wait in a temporary file until the last has come.
     """
@@ -67,7 +67,7 @@ def write_csv(items: Iterable[Item], *, is_first: bool = True) -> None:
                 raise CommandError(f"The result has over {CSV_COLUMNS_MAX:,} columns; select fewer, or use JSON.", 1)
             waiting.write(orjson.dumps(item) + b"\n")
         if not columns:
-            return
+            return False
         waiting.seek(0)
         order = list(columns)
         header = typed_csv.header_line(order)
@@ -76,6 +76,7 @@ def write_csv(items: Iterable[Item], *, is_first: bool = True) -> None:
             escapes += _write_without_controls(typed_csv.item_line(order, orjson.loads(line)))
     if escapes:
         warn("Control characters were written as escapes such as \\u001b. The JSON formats keep them exactly.")
+    return True
 
 
 def _write_without_controls(line: str) -> int:

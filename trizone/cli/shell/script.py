@@ -76,7 +76,7 @@ def split_at_command(text: str) -> tuple[str, str] | None:
     rest = last_entry(text)
     statement, _, line = rest.rpartition("\n")
     is_outside_quotes = _end_of(_STATEMENT, statement, 0) == len(statement)
-    if statement and is_outside_quotes and _COMMAND.match(line.lstrip() + "\n"):
+    if statement and is_outside_quotes and line.lstrip().startswith("\\"):
         return text.removesuffix(rest), line
     return None
 

@@ -115,8 +115,7 @@ class Shell:
             case "table":
                 results.write_table(items, first_columns, self._pager)
             case "csv":
-                results.write_csv(items, is_first=not self._has_written_csv)
-                self._has_written_csv = True
+                self._has_written_csv |= results.write_csv(items, is_first=not self._has_written_csv)
             case name:
                 results.write_json(items, is_typed=name == "typed-json")
 
@@ -131,8 +130,8 @@ class Shell:
             sys.stdout.flush()
             print(printable(text), file=sys.stdout if self.options.format == "table" else sys.stderr)
 
-    def _reconnect_after_pause(self) -> None:
-        """Renew the connection if it has been idle. Raises ClientError, or CommandError for another cluster."""
+    def reconnect_after_pause(self) -> None:
+        """Renew the connection if it has been idle. Raises CommandError unless the same cluster answers."""
         if time.monotonic() - self._last_start > IDLE_S:
             self.client.close()
             self.client = RouterClient(self.client.endpoint, self.client.variables)
@@ -147,7 +146,7 @@ class Shell:
         self._last_start = time.monotonic()
 
     def _run_statement(self, text: str) -> None:
-        self._reconnect_after_pause()
+        self.reconnect_after_pause()
         execution = Execution(text, self.client, self.names, is_consistent=self.options.is_consistent)
         try:
             self.show(execution.items(), execution.first_columns() if self.options.format == "table" else ())
@@ -173,5 +172,5 @@ class Shell:
         if not command.accepts(len(words)):
             raise CommandError(f"Write it as: \\{command.name} {command.usage}".rstrip(), code=1)
         if command.uses_cluster:
-            self._reconnect_after_pause()
+            self.reconnect_after_pause()
         command.run(self, *words)

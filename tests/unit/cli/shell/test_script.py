@@ -86,7 +86,7 @@ def test_enter_continues_what_is_unfinished(text):
         ("SELECT 1; DELETE FROM t\n\\quit", ("SELECT 1; ", "\\quit")),
         ("SELECT 'a\n\\quit", None),
         ("SELECT 1;\n\\quit", None),
-        ("SELECT *\nFROM t", None),
+        ("SELECT id,\nexit", None),
     ],
 )
 def test_a_command_after_an_unfinished_statement_is_found_outside_quotes(text, parts):
