@@ -14,7 +14,7 @@ from tools.drill.commands import run
 from tools.drill.deployment import REGIONS, DrillRegion
 from trizone.cluster.faults.model import Fault
 from trizone.errors import CommandError
-from trizone.operator_tools.launcher.background import stop
+from trizone.operator_tools.launcher.background import launchers_holding, stop
 from trizone.scenario.lease import FaultLease
 from trizone.toolkit.client.target import parse_endpoint
 from trizone.toolkit.local.data_directory import DataDirectory
@@ -32,7 +32,7 @@ class ProcessDeployment:
         """Stop the processes, and delete their data, if a drill has started them."""
         if not self._claim.exists():
             return
-        stop([DataDirectory(self._data / region) for region in REGIONS])
+        stop(launchers_holding([DataDirectory(self._data / region) for region in REGIONS]))
         if self._data.exists():
             shutil.rmtree(self._data)
         self._claim.unlink()
