@@ -46,7 +46,8 @@ def test_a_session_with_completion_pages_interruptions_and_history(cluster, sql,
         terminal.type(";\r")
         assert re.findall(r"row(\d+)", terminal.expect("Space shows more")) == list(map(str, range(20)))
         terminal.type(" ")
-        assert "row39." in terminal.expect("Space shows more")
+        assert "row20." in terminal.expect(r"row39\.")
+        assert "row40." not in terminal.expect("Space shows more")
         terminal.type("q")
         assert "row40." not in terminal.expect(r"50 items in [\d.]+ m?s, 1 read unit, by a scan of table events\.")
         assert b"\x1b]0;title" not in terminal.raw
