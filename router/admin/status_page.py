@@ -25,6 +25,7 @@ from trizone.cluster.clients.survey import (
 )
 from trizone.cluster.net.transport import Transport
 from trizone.cluster.settings import RouterSettings
+from trizone.cluster.wire.common_pb2 import RouterRecord
 from trizone.dynamo.access.condition_keys import unevaluable_denies
 from trizone.dynamo.access.readings import ambiguous_policies
 from trizone.dynamo.access.user import User
@@ -38,14 +39,18 @@ POLICIES_PER_TURN = 32
 
 
 def status_routes(
-    settings: RouterSettings, transport: Transport, catalog: RouterCatalog, file_users: Sequence[User]
+    settings: RouterSettings,
+    transport: Transport,
+    own: RouterRecord,
+    catalog: RouterCatalog,
+    file_users: Sequence[User],
 ) -> list[AdminRoute]:
-    """One route for each page. `file_users` are those of the credentials file."""
+    """One route for each page. `own` is this router's record, and `file_users` are those of the credentials file."""
 
     async def cluster(timeout_s: float = TIMEOUT_S) -> Survey:
         nodes = {node.address for node in catalog.topology.nodes.values()}
         survey = await take_survey(
-            transport, settings.cluster_id, settings.region, settings.auto_admins, nodes, timeout_s
+            transport, settings.cluster_id, settings.region, settings.auto_admins, nodes, timeout_s, own_router=own
         )
         # Add the warnings about Deny statements that cannot be evaluated, or that can never match.
         survey.unevaluable_denies.extend(unevaluable_denies(file_users, ()))

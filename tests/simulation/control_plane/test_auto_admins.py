@@ -6,6 +6,7 @@ import asyncio
 from collections.abc import Callable, Coroutine
 from typing import Any
 
+import msgspec
 import pytest
 
 from tests.simulation.control_plane.members import AutoAdmins
@@ -13,13 +14,16 @@ from tests.simulation.harness.cluster import CLUSTER_ID
 from tests.support.endpoint import new_table
 from tests.support.simulated.virtual_loop import run_virtual
 from tests.support.waiting import until
+from trizone.api.http.messages import HttpRequest
 from trizone.autoadmin.catalog.changes import first_change
 from trizone.autoadmin.consensus import replicated_log
 from trizone.autoadmin.consensus.member import AdminMember
 from trizone.autoadmin.consensus.records import CATALOG, MemberRecord, StateWrite, with_checksum
 from trizone.autoadmin.consensus.state import MemoryState
 from trizone.cluster.catalog.scaling_activities import ACTIVITIES
+from trizone.cluster.clients.survey import PATH, Survey
 from trizone.cluster.wire import members_pb2
+from trizone.toolkit.client.status_model import status_of
 
 pytestmark = pytest.mark.extended
 
@@ -251,6 +255,32 @@ def test_a_router_starts_and_serves_while_every_auto_admin_is_down() -> None:
         made.cluster.start()
         await made.settled()
         assert await made.create() is not None
+
+    run(story)
+
+
+def test_a_routers_status_lists_it_once_before_and_after_it_finds_a_new_leader() -> None:
+    async def story(made: AutoAdmins) -> None:
+        await made.start()
+        (router,) = made.cluster.routers
+
+        async def listed() -> list[str]:
+            answer = await router.request(HttpRequest(b"GET", PATH.encode(), {b"host": b"localhost"}, b""))
+            status = status_of("", msgspec.json.decode(answer.body, type=Survey))
+            return [each.name for each in status.processes if each.role == "router"]
+
+        was_early = []
+        for _ in range(5):
+            for member in made.cluster.auto_admins:
+                await member.crash()
+            await asyncio.sleep(made.random.uniform(5, 10))  # the router's pauses between attempts grow
+            made.cluster.start()
+            assert await until(made.leader, 60, step=0.01)
+            assert await listed() == [router.name]
+            was_early.append(not made.leader().service.routers)
+            assert await until(lambda: made.leader().service.routers, 60)
+            assert await listed() == [router.name]
+        assert any(was_early)
 
     run(story)
 

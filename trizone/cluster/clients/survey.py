@@ -71,10 +71,12 @@ async def take_survey(
     seeds: Collection[str],
     node_timeout_s: float = TIMEOUT_S,
     find_unmatched: Callable[[common_pb2.CatalogUpdate], list[str]] = lambda _catalog: [],
+    own_router: common_pb2.RouterRecord | None = None,
 ) -> Survey:
     """Ask `auto_admins`, the storage nodes at `seeds`, and the other nodes that the catalog names.
 
-    `find_unmatched` returns the `unmatched_denies` of the catalog, which then still has its users.
+    `find_unmatched` returns the `unmatched_denies` of the catalog, which then still has its users. `own_router` is the
+    router that takes the survey.
     """
     to_admin = admin_pb2.StatusRequest(cluster_id=cluster_id).SerializeToString()
     to_node = node_pb2.CatalogRequest(cluster_id=cluster_id).SerializeToString()
@@ -83,6 +85,8 @@ async def take_survey(
         _call_all(transport, seeds, "Node/Status", to_node, node_timeout_s),
     )
     replies = {address: admin_pb2.StatusReply.FromString(answer) for address, answer in from_admins.items()}
+    if own_router is not None:
+        _add_router(own_router, replies.values())
     catalog = _newest(reply.catalog for reply in replies.values())
     if not any(reply.member.serving for reply in replies.values()):  # no member leads
         copies = await _call_all(transport, from_nodes, "Node/Catalog", to_node)
@@ -119,6 +123,17 @@ async def connected_routers(
     answers = await _call_all(transport, auto_admins, "Admin/Status", request)
     replies = map(admin_pb2.StatusReply.FromString, answers.values())
     return next((list(reply.routers) for reply in replies if reply.member.serving), None)
+
+
+def _add_router(router: common_pb2.RouterRecord, members: Collection[admin_pb2.StatusReply]) -> None:
+    """Add a router to the leader's reply, unless a member lists it.
+
+    After a start or an election, a router serves for some seconds before its watch reaches the leader.
+    """
+    listed = {(each.address, each.advertised, each.pid) for member in members for each in member.routers}
+    leader = next((member for member in members if member.member.serving), None)
+    if leader is not None and (router.address, router.advertised, router.pid) not in listed:
+        leader.routers.append(router)
 
 
 def _without_strangers(answers: list[bytes], members: Collection[admin_pb2.StatusReply]) -> list[bytes]:

@@ -415,7 +415,7 @@ def _processes(
 ) -> Iterator[ProcessRecord]:
     """Yield the processes that a survey shows.
 
-    Auto-admins are named by their addresses. Routers are known only while they watch auto-admin's leader.
+    Auto-admins are named by their addresses. A router is known if it watches their leader, or took the survey.
     """
     for address, reply in members.items():
         yield ProcessRecord(address, "autoadmin", region, None, reply.pid or None, address, "")
