@@ -123,9 +123,9 @@ class WriteJournal:
         if self.guards(target := _entry(target)):
             for each in _tree(source):
                 moved = target + each.removeprefix(source)
-                if self._is_replaceable(each):
-                    self._note(moved)
-                else:
+                self._note(moved)
+                self._move_backup(each, moved)
+                if not self._is_replaceable(each):
                     earlier = self._note_of(moved)
                     has_copy = earlier.state in ("file", "displaced")
                     self._save(earlier._replace(state="displaced" if has_copy else "unknown"), "w")
@@ -134,8 +134,7 @@ class WriteJournal:
         """Note that the target may be a backup. It is kept if its source is changed and cannot be put back."""
         source, target = os.path.realpath(source), os.path.realpath(target)
         if self.guards(target) and os.stat(source).st_mtime_ns < self._begun_at_ns:
-            with FileIO(self._file_of(target).with_suffix(".backup.json"), "w") as file:
-                file.write(json.dumps(_Note(target, "backup", source)._asdict()).encode())
+            self._save_backup(source, target)
 
     def keep_first_run(self) -> None:
         """Copy what the latest run has left. A later one may remove that unseen, as with `rm -rf` in a script."""
@@ -151,18 +150,38 @@ class WriteJournal:
         """Put back what the run has changed. A new folder stays if somebody else has put a file into it."""
         notes = self._read()
         found_absent = {path for each in notes if each.state in ("absent", "prefix") for path in _paths_of(each)}
-        restorable = {each.path for each in notes if each.state == "file"}
-        backups = (each for each in notes if each.state == "backup" and each.content not in restorable)
-        needed = {each.path for each in backups if not os.path.exists(each.content) or self._has_changed(each.content)}
-        for path in sorted(found_absent - self._existing - needed, reverse=True):
-            with suppress(OSError):
-                if _entry(path) == path:  # no link has taken the place of one of its folders
-                    _remove(path)
+        if not any(map(self._may_be_lost, notes)):  # else any new file may hold its content, as an archive does
+            self._remove_new(found_absent - self._existing, notes)
         for note in notes:
             self._restore(note)
         for note in self._first_run:
             if note.path in found_absent or not os.path.lexists(note.path):
                 self._restore(note)
+
+    def _may_be_lost(self, note: _Note) -> bool:
+        """Return whether the run has changed or removed a file of the user that the journal has no copy of."""
+        if note.state == "unknown":
+            return note.path in self._existing and not os.path.lexists(note.path)
+        return note.state == "uncopied"
+
+    def _remove_new(self, paths: set[str], notes: list[_Note]) -> None:
+        """Remove the paths, except for the backups of files that have changed and cannot be put back."""
+        restorable = {each.path for each in notes if each.state == "file"}
+        backups = (each for each in notes if each.state == "backup" and each.content not in restorable)
+        needed = {each.path for each in backups if not os.path.exists(each.content) or self._has_changed(each.content)}
+        for path in sorted(paths - needed, reverse=True):
+            with suppress(OSError):
+                if _entry(path) == path:  # no link has taken the place of one of its folders
+                    _remove(path)
+
+    def _save_backup(self, original: str, backup: str) -> None:
+        with FileIO(f"{self._file_of(backup)}.backup.json", "w") as file:
+            file.write(json.dumps(_Note(backup, "backup", original)._asdict()).encode())
+
+    def _move_backup(self, source: str, target: str) -> None:
+        """Let a backup stay one under its new name."""
+        with suppress(FileNotFoundError), FileIO(f"{self._file_of(source)}.backup.json") as file:
+            self._save_backup(json.loads(file.read())["content"], target)
 
     def _note(self, path: str) -> None:
         """Note the path and its folders, unless that has been done."""
@@ -210,7 +229,8 @@ class WriteJournal:
         if note.state == "uncopied":
             problem = f"it has over {COPY_BYTES_MAX >> 20} MB, or could not be copied"
         elif note.state == "displaced":
-            problem = "it may now be the only copy of a file that was moved there"
+            if not _has_noted_content(note):
+                problem = "it may now be the only copy of a file that was moved there"
         elif note.state in ("file", "folder", "link") and _entry(note.path) != note.path:
             problem = "one of its folders has become a link"
         else:
@@ -223,8 +243,7 @@ class WriteJournal:
         warning = f"Warning: a rerun has changed {note.path}, which cannot be put back: {problem}."
         if note.state in ("file", "displaced"):
             with suppress(OSError):
-                saved = os.path.join(tempfile.mkdtemp(prefix="saved-by-trizone-"), os.path.basename(note.path))
-                warning += f" Its earlier content is in {shutil.copyfile(note.content, saved)}."
+                warning += f" Its earlier content is in {_rescue(note)}."
         self.warnings[note.path] = printable(warning)
 
 
@@ -285,6 +304,23 @@ def _remove(path: str) -> None:
         os.unlink(path)
 
 
+def _has_noted_content(note: _Note) -> bool:
+    filecmp.clear_cache()
+    with suppress(OSError):
+        return filecmp.cmp(note.path, note.content, shallow=False)
+    return False
+
+
+def _rescue(note: _Note) -> str:
+    """Give a file's copy a place that outlasts the check, and return that."""
+    saved = os.path.join(tempfile.mkdtemp(prefix="saved-by-trizone-"), os.path.basename(note.path))
+    try:
+        os.link(note.content, saved)  # the disk may have no room for another copy
+    except OSError:
+        shutil.copyfile(note.content, saved)
+    return saved
+
+
 def _put_back(note: _Note) -> None:
     """Give an existing path its noted state again. A file keeps its inode, since it may be open."""
     path = Path(note.path)
@@ -301,8 +337,7 @@ def _put_back(note: _Note) -> None:
     if note.state == "link":
         path.symlink_to(note.content)
         return
-    filecmp.clear_cache()
-    if not (path.is_file() and filecmp.cmp(path, note.content, shallow=False)):
+    if not _has_noted_content(note):
         shutil.copyfile(note.content, path)
     with suppress(PermissionError):  # it belongs to another user
         path.chmod(note.mode)

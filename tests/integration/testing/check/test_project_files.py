@@ -264,31 +264,91 @@ def guarded(project, changes, *, check=True):
     return subprocess.run(command, cwd=project, env=environment, check=check, capture_output=True, text=True)
 
 
-@pytest.mark.parametrize("language", ["python", pytest.param("node", marks=needs_node)])
-def test_the_undo_destroys_no_only_copy_and_writes_through_no_link(language, tmp_path, project, monkeypatch):
+@pytest.fixture(params=["python", pytest.param("node", marks=needs_node)])
+def undone(request, project, tmp_path, monkeypatch):
+    """Makes changes in one of the two languages, undoes them, and returns the warnings."""
+    monkeypatch.setenv("TMPDIR", str(tmp_path))
+    monkeypatch.setattr("tempfile.tempdir", None)
+    for file in project.rglob("*"):
+        os.utime(file, (1, 1))
+
+    def run(in_python, in_node):
+        if request.param == "python":
+            return guarded(project, in_python).stdout.strip()
+        hook = hook_for(project)
+        hook.journal.list_existing()
+        run_with(hook, project, "node", "-e", in_node)
+        hook.journal.undo()
+        return " ".join(hook.journal.warnings.values())
+
+    return run
+
+
+def test_the_undo_destroys_no_only_copy_and_writes_through_no_link(undone, tmp_path, project):
     """The scripts pause for the coarse clock of files, so that the other program's changes come after the start."""
     (tmp_path / "outside").write_text("outside")
     os.utime(tmp_path / "outside", (1, 1))
     (tmp_path / "shared").mkdir()
-    monkeypatch.setenv("TMPDIR", str(tmp_path))
-    monkeypatch.setattr("tempfile.tempdir", None)
     expected = {name: state[0] for name, state in files_in(project).items() if isinstance(state, tuple)}
     with (project / "large").open("w") as large:
         large.truncate(COPY_BYTES_MAX + 1)
-    if language == "python":
-        warnings = guarded(project, RISKY_CHANGES).stdout
-    else:
-        hook = hook_for(project)
-        hook.journal.list_existing()
-        run_with(hook, project, "node", "-e", RISKY_IN_NODE)
-        hook.journal.undo()
-        warnings = " ".join(hook.journal.warnings.values())
+    warnings = undone(RISKY_CHANGES, RISKY_IN_NODE)
     expected["backup"] = expected.pop("removed")
     expected |= {"moved-in": "outside", "edited.bak": "edited", "edited": "changed\n", "moved/file": "unseen\n"}
     assert [each.read_text() for each in tmp_path.glob("saved-by-trizone-*/file")] == ["moved/file"]
     assert {name: (project / name).read_text() for name in expected} == expected
     assert not list((tmp_path / "shared").iterdir())
     assert "large, which cannot be put back: it has over 32 MB" in warnings
+
+
+CLOCK_TICK = "touch ../then; until touch ../now && [ ../now -nt ../then ]; do :; done"
+STEPS = {
+    "shell": ("os.system({!r})", "child_process.execSync({!r})"),
+    "copy": ("shutil.copyfile({!r}, {!r})", "fs.copyFileSync({!r}, {!r})"),
+    "rewrite": ("Path({1!r}).write_bytes(Path({0!r}).read_bytes())", "fs.writeFileSync({1!r}, fs.readFileSync({0!r}))"),
+    "link": ("os.link({!r}, {!r})", "fs.linkSync({!r}, {!r})"),
+    "move": ("os.replace({!r}, {!r})", "fs.renameSync({!r}, {!r})"),
+    "remove": ("os.remove({!r})", "fs.unlinkSync({!r})"),
+}
+
+
+def scripts(*steps):
+    """The steps in Python and in JavaScript. They begin once the coarse clock of files has moved on."""
+    steps = (("shell", CLOCK_TICK), *steps)
+    return ["\n".join(STEPS[kind][language].format(*paths) for kind, *paths in steps) for language in range(2)]
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize(
+    ("size", "steps"),
+    [
+        (COPY_BYTES_MAX + 1, [("rewrite", "written", "kept"), ("remove", "written")]),
+        (COPY_BYTES_MAX + 1, [("rewrite", "written", "kept"), ("rewrite", "edited", "written")]),
+        (COPY_BYTES_MAX + 1, [("link", "written", "kept"), ("remove", "written")]),
+        (7, [("shell", "chmod 600 written"), ("rewrite", "written", "kept"), ("remove", "written")]),
+        (7, [("copy", "written", "kept"), ("shell", "echo > written")]),
+        (7, [("copy", "written", "partial"), ("move", "partial", "kept"), ("shell", "echo > written")]),
+        (7, [("shell", "chmod 600 written"), ("move", "written", "kept"), ("rewrite", "edited", "written")]),
+        (7, [("shell", "mv written aside"), ("rewrite", "edited", "written"), ("shell", "mv aside written")]),
+    ],
+)
+def test_the_only_copy_of_a_file_stays_however_it_was_made(undone, project, size, steps):
+    os.truncate(project / "written", size)
+    os.utime(project / "written", (1, 1))
+    content = (project / "written").read_bytes()
+    undone(*scripts(*steps))
+    assert any(each.read_bytes() == content for each in project.iterdir() if each.is_file())
+
+
+def test_a_file_that_another_programs_output_replaces_is_saved(undone):
+    warning = undone(*scripts(("shell", "echo new > partial"), ("move", "partial", "written")))
+    assert saved_content(warning) == "written"
+
+
+def test_a_file_that_is_moved_out_and_back_gives_no_warning(undone, project):
+    expected = files_in(project)
+    assert undone(*scripts(("move", "written", "../aside"), ("move", "../aside", "written"))) == ""
+    assert files_in(project) == expected
 
 
 def test_a_signal_waits_until_the_files_are_back(project):
@@ -303,14 +363,25 @@ shutil.copyfile = lambda *paths: (os.kill(os.getpid(), 15), copy(*paths))
     assert files_in(project) == expected
 
 
-def test_a_file_that_cannot_be_put_back_keeps_its_copy(project, tmp_path, monkeypatch):
+def saved_content(warning):
+    return Path(warning.partition("earlier content is in ")[2].rstrip(".\n")).read_text()
+
+
+FULL_DISK = """
+def copy_nothing(*paths):
+    raise OSError(28, "No space left on device")
+shutil.copyfile = copy_nothing
+"""
+
+
+@pytest.mark.parametrize("obstacle", ["os.makedirs('written/in the way')", FULL_DISK], ids=["folder", "full disk"])
+def test_a_file_that_cannot_be_put_back_keeps_its_copy(project, tmp_path, monkeypatch, obstacle):
     monkeypatch.setenv("TMPDIR", str(tmp_path))
-    warning = guarded(project, "os.remove('written'); os.makedirs('written/in the way')").stdout
-    assert Path(warning.partition("earlier content is in ")[2].rstrip(".\n")).read_text() == "written"
+    assert saved_content(guarded(project, f"os.remove('written')\n{obstacle}").stdout) == "written"
 
 
 INTERRUPTED_TESTS = """
-import os, pathlib, pytest, races
+import os, pathlib, pytest, races, threading
 from shop_tests import empty, filled
 
 runs = []
@@ -322,6 +393,8 @@ def own_settings():
     yield
     os.remove("settings")
     os.rename("settings.bak", "settings")
+    if len(runs) > 1:
+        LAST_STEP
 
 def test_adding(own_settings, filled):
     runs.append(races.add_atomically({"name": "a"}))
@@ -330,10 +403,12 @@ def test_adding(own_settings, filled):
 """
 
 
-@pytest.mark.extended
-def test_an_interrupted_rerun_is_torn_down_before_it_is_undone(tmp_path):
-    (tmp_path / "test_it.py").write_text(INTERRUPTED_TESTS)
+@pytest.mark.extended_once
+@pytest.mark.parametrize("last_step", ["pass", "pytest.fail()", "threading.Event().wait()", "raise KeyboardInterrupt"])
+def test_an_interrupted_rerun_is_torn_down_before_it_is_undone(tmp_path, last_step):
+    (tmp_path / "test_it.py").write_text(INTERRUPTED_TESTS.replace("LAST_STEP", last_step))
     (tmp_path / "settings").write_text("the user's")
     ended = check(tmp_path, "test_it.py")
     assert ended.code == pytest.ExitCode.INTERRUPTED, ended.output
+    assert (tmp_path / "report.json").exists()
     assert [each.read_text() for each in tmp_path.glob("settings*")] == ["the user's"]

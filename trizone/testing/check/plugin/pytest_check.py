@@ -253,11 +253,10 @@ class CheckPlugin:
             except BaseException:
                 # After Ctrl-C pytest would tear down only at its end, when the files have been put back. A fixture
                 # that restores a file from its own backup would then remove the original.
-                try:
-                    with suppress(Exception):
-                        item.session._setupstate.teardown_exact(None)
-                finally:
-                    item.session._setupstate.stack.clear()  # after a second Ctrl-C
+                self._origins.is_paused = True
+                with suppress(BaseException), self._limited(self._slowest_fixtures_s):
+                    item.session._setupstate.teardown_exact(None)
+                item.session._setupstate.stack.clear()  # after a second Ctrl-C or the time limit
                 raise
             return {test: self._end()}
 

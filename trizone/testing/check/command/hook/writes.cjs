@@ -127,9 +127,17 @@ function beforeCopy(source, target) {
 function noteCopy(source, target) {
   note(target);
   const status = statusOf(source);
-  if (guards(target) && status.isFile() && status.mtimeMs < begunMs()) {
-    save({ path: target, state: "backup", content: source }, "w", `${noteFile(target)}.backup.json`);
-  }
+  if (guards(target) && status.isFile() && status.mtimeMs < begunMs()) saveBackup(source, target);
+}
+
+function saveBackup(original, backup) {
+  save({ path: backup, state: "backup", content: original }, "w", `${noteFile(backup)}.backup.json`);
+}
+
+/** Lets a backup stay one under its new name. */
+function moveBackup(source, target) {
+  const file = `${noteFile(source)}.backup.json`;
+  if (real.existsSync(file)) saveBackup(parse(real.readFileSync(file, "utf8")).content, target);
 }
 
 function beforeLink(source, target) {
@@ -143,10 +151,12 @@ function beforeMove(source, target) {
   if (!guards(to)) return;
   for (const each of tree(from)) {
     const moved = to + each.slice(from.length);
+    note(moved);
+    moveBackup(each, moved);
+    if (isReplaceable(each)) continue;
     const earlier = noteOf(moved);
     const state = ["file", "displaced"].includes(earlier.state) ? "displaced" : "unknown";
-    if (isReplaceable(each)) note(moved);
-    else save({ ...earlier, path: moved, state }, "w");
+    save({ ...earlier, path: moved, state }, "w");
   }
 }
 
