@@ -43,7 +43,7 @@ BOUNDED = {
     "Positions.spilled",  # by the log
     "EventLog.events",  # by a count
     "LmdbEnvironment._copies",  # one for each store
-    *("Routes._leaders", "Routes._epochs"),  # by twice the live partitions
+    *("Routes.leaders", "Routes._epochs"),  # by twice the live partitions
 }
 """What grows here, but only up to a limit."""
 
