@@ -262,7 +262,7 @@ class Propagation:
 
     def filled(self, hosted: HostedReplica) -> frozenset[int]:
         """Return the table ids of the indexes whose backfill from this partition is complete; none on a follower."""
-        feeds = self._loop.feeds(hosted)
+        feeds = self._loop.feeds(hosted) if hosted.feeds_readers else ()  # a former leader's feeds close a turn later
         return frozenset(feed.index_table for feed in feeds if isinstance(feed, IndexSender) and feed.filled)
 
     def lags(self) -> list[IndexLag]:
