@@ -26,7 +26,7 @@ from tests.integration.monitoring import (
     targets_of,
 )
 from tests.support.invoke_server import InvokeServer
-from tests.support.launching import running, status_of
+from tests.support.launching import finished, running, status_of
 from tests.support.waiting import eventually
 from tools.dashboards.model import UNKNOWN
 from tools.dashboards.viewer import DashboardViewer, PanelSeries
@@ -57,7 +57,7 @@ def declared_without_series(data: Path) -> set[str]:
     """Return the names of the metrics that a node declares, but that have series only during a failure."""
     address = next(each["metrics"] for each in status_of(data)["processes"] if each["role"] == "storagenode")
     with urlopen(f"http://{address}/metrics") as page:
-        return set(re.findall(r"# TYPE (\w+_link_broken) ", page.read().decode()))
+        return set(re.findall(r"# TYPE (\w+_link_broken|\w+_error_position) ", page.read().decode()))
 
 
 async def fail_a_call_of_the_cache(data: Path) -> None:
@@ -76,6 +76,8 @@ def test_every_panel_has_data(tmp_path: Path) -> None:
     with InvokeServer() as server, running(*options, "--set", f"lambda_endpoint={server.url}") as up:
         client = client_of(up.endpoint())
         make_table(client)
+        backup = finished("cluster", "backup", "--keep=1", "--max-age=26h", f"--data={data / EAST}", timeout=WAIT_S)
+        assert backup.returncode == 0, backup
         asyncio.run(fail_a_call_of_the_cache(data / EAST))
         server.functions["idle"] = lambda _: None
         stream = client.describe_table(TableName=TABLE)["Table"]["LatestStreamArn"]

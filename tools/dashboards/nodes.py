@@ -92,8 +92,13 @@ NODE = Board(
             (
                 Panel(
                     "Wait for pages",
-                    "The mean, of those that had to wait. Well above the disk's latency, its IOPS are used up.",
-                    (_by_node(f"{_node_rate('page_wait_seconds')} / {_node_rate('page_waits')}", "{{purpose}}"),),
+                    "The mean, of those that had to wait, or 0. Well above the disk's latency, its IOPS are used up.",
+                    (
+                        _by_node(
+                            f"{_node_rate('page_wait_seconds')} / clamp_min({_node_rate('page_waits')}, 1e-9)",
+                            "{{purpose}}",
+                        ),
+                    ),
                     unit="s",
                 ),
                 Panel(
