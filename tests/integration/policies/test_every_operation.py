@@ -26,6 +26,8 @@ ON_PROD = {"StringEquals": {"aws:ResourceTag/Stage": "prod"}}
 ITEMS = "Scan Query GetItem PutItem UpdateItem DeleteItem BatchWriteItem"
 KMS = "kms:DescribeKey kms:CreateGrant kms:Encrypt kms:Decrypt kms:GenerateDataKey"
 ADDING = f"CreateTable CreateTableReplica {ITEMS}"
+UNDENIABLE = "sts:GetCallerIdentity"
+"""By STS's API reference it needs no permission, and answers despite an explicit Deny."""
 SCALING = "application-autoscaling:"
 NEW_TAGS = {"aws:RequestTag/stage": "prod", "aws:TagKeys": "stage"}
 BY_KEY = {"dynamodb:LeadingKeys": "a", "dynamodb:FirstPartitionKeyValues": "a", "dynamodb:Attributes": "pk"}
@@ -312,9 +314,13 @@ def test_a_resources_tag_can_allow_the_operation(regions, made, cases):
             regions.authorize([rest, allow(own, StringEquals={"aws:ResourceTag/stage": "test"})], *case[:2])
 
 
+def test_no_deny_hides_the_callers_identity(regions):
+    assert regions.call([deny("*")], UNDENIABLE, {})["Account"] == "000000000000"
+
+
 def test_the_cases_have_every_operation_and_every_condition_key_of_a_service(made):
     cases = [case for kind in KINDS for case in kind(made)]
-    assert {case.operation for case in cases} == set(OPERATIONS)
+    assert {case.operation for case in cases} == set(OPERATIONS) - {UNDENIABLE}
     untested = set(CONDITION_KEYS.values()) - {key for case in cases for key in case.keys}
     assert {key for key in untested if not key.startswith("aws:")} == {
         *(f"dynamodb:{place}PartitionKeyValues" for place in ("Second", "Third", "Fourth")),  # have unit tests
