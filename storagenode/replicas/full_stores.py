@@ -38,8 +38,7 @@ async def make_room(hosted: PausedReplica, space: DiskSpace, executor: BlockingE
             continue
         position = hosted.store.applied().position
         await _retry_without_checkpoint(hosted, space, executor)
-        if type(queue.refusal) is StoreFull and hosted.replica.role == "leader":  # no loan helps a full map
-            await _retry_with_ballast(hosted, space, executor)
+        await _retry_with_ballast(hosted, space, executor)
         if hosted.store.applied().position > position:  # a remedy has helped, so any refusal is of later entries
             queue.room_search = RoomSearch.TRYING
         elif queue.is_refused and not isinstance(queue.refusal, SpaceLent):
@@ -68,8 +67,13 @@ async def _retry_without_checkpoint(hosted: PausedReplica, space: DiskSpace, exe
 
 
 async def _retry_with_ballast(hosted: PausedReplica, space: DiskSpace, executor: BlockingExecutor) -> None:
-    """Use up to three quarters of the ballast, because reads wait for a leader's store."""
-    keep = space.ballast_for_metadata
-    if space.ballast.held > keep:
-        async with space.lend_ballast(executor, keep):
-            hosted.applying.retry()
+    """Use up to three quarters of the ballast, because reads wait for a leader's store.
+
+    It is lent in pieces, since the program that has filled the disk may take whatever is freed.
+    """
+    for keep in space.ballast.steps():
+        if type(hosted.applying.refusal) is not StoreFull or hosted.replica.role != "leader":
+            return  # no loan helps a full map, and a follower can wait
+        if keep is not None and space.ballast_for_metadata <= keep < space.ballast.held:
+            async with space.lend_ballast(executor, keep):
+                hosted.applying.retry()

@@ -66,6 +66,12 @@ def reported_free_bytes(disks, data):
     return max(node["disk_free"] or 0 for node in json.loads(shown))
 
 
+def have_applied_all(disks, data):
+    status = json.loads(disks.run(*trizone_command("status", "--json", "--data", str(data))))
+    positions = [{each[key] for each in p["replicas"] for key in ("position", "applied")} for p in status["partitions"]]
+    return all(len(each) == 1 for each in positions)
+
+
 def create(client, table):
     client.create_table(
         TableName=table,
@@ -104,6 +110,8 @@ def test_all_disks_full(disks, tmp_path, kind, encrypted):
         create(client, "large")
         assert accepts(client, "small", 20)
         assert accepts(client, "large", 70, 300_000)
+        # These small segments give a ballast of 2 MiB, which the last few puts would use up. The next test has them.
+        eventually(lambda: have_applied_all(disks, data))
         before = pids(disks, data)
         filler = disks.fill(disk)
         eventually(lambda: not accepts(client, "small", 1))
@@ -126,6 +134,20 @@ def test_all_disks_full(disks, tmp_path, kind, encrypted):
         client.delete_table(TableName="large")
         eventually(lambda: accepts(client, "small", 40), timeout=TIMEOUT_S)
         assert count(client, "small") == 40
+
+
+def test_the_default_ballast_takes_the_writes_that_were_not_yet_applied(disks, tmp_path):
+    disks.mount("ext4", disk := tmp_path / "disk", 900)
+    keys = ("--encrypt", "--encryption-key-file", str(tmp_path / "keys"))
+    with running(disks, disk / "data", 0, *keys, "--set", f"log_segment_bytes={64 << 20}") as client:
+        create(client, "small")
+        create(client, "large")
+        assert accepts(client, "small", 20)
+        assert accepts(client, "large", 70, 300_000)
+        disks.fill(disk)
+        eventually(lambda: not accepts(client, "small", 1))
+        client.delete_item(TableName="small", Key={"id": {"S": "19"}})
+        assert (count(client, "small"), count(client, "large")) == (19, 70)
 
 
 @pytest.mark.parametrize("kind", KINDS)

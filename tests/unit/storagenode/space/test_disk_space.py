@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import errno
 from random import Random
+from unittest.mock import patch
 
 import pytest
 
-from tests.support.builders.node import LoneNode, receive
+from tests.support.builders.node import LoneNode, acknowledge, receive
 from tests.support.samples.partition import leader_with_an_item
 from tests.support.simulated.disk import SimulatedDisk
 from tests.support.simulated.machine import SimulatedClock, SimulatedExecutor
@@ -18,6 +19,7 @@ from trizone.cluster.runtime.ballast import Ballast
 from trizone.cluster.runtime.local_disk import LocalDisk
 from trizone.cluster.settings import StorageNodeSettings
 from trizone.storagenode.core.log_errors import LogBroken
+from trizone.storagenode.core.store_errors import StoreFull
 from trizone.storagenode.space.disk_space import DiskSpace
 from trizone.storagenode.starting import when_there_is_room
 from trizone.storagenode.storage import stop_files
@@ -163,3 +165,31 @@ async def test_a_follower_leaves_the_lent_ballast_to_its_borrower():
         assert hosted.store.applied().position == 0
     await node.run_for(1)
     assert hosted.store.applied().position == hosted.replica.last_position
+
+
+@pytest.mark.parametrize(("thefts", "is_applied"), [(0, True), (1, True), (5, True), (6, False)])
+@in_virtual_time
+async def test_a_leaders_store_borrows_by_eighths_while_another_program_takes_the_space(thefts, is_applied):
+    disk, space = full_disk()
+    other, pages = (disk.open(name, create=True) for name in ("other", "pages"))
+    node = LoneNode()
+    node.space.ballast = space.ballast
+    hosted = node.leader()
+    write, taken = hosted.store.write, []
+
+    def write_a_page(batch):
+        if disk.free(".") and len(taken) < thefts:
+            taken.append(disk.free("."))
+            other.allocate(sum(taken))
+        if not disk.free("."):
+            raise StoreFull("no space")
+        pages.allocate(BLOCK)
+        write(batch)
+
+    with patch.object(hosted.store, "write", write_a_page):
+        hosted.propose(leader_with_an_item().log[-1].payload)
+        acknowledge(hosted)
+        hosted.applying.flush()
+        await node.run_for(2)
+    assert (hosted.store.applied().position == hosted.replica.last_position) == is_applied
+    assert space.ballast.held == (64 - 8 * thefts - is_applied) * BLOCK
