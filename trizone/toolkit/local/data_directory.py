@@ -237,7 +237,10 @@ def clusters_in(path: Path) -> list[DataDirectory]:
         return [directory]
     if (path / REGIONS_FILE).exists() and (files := sorted(path.glob("*/cluster.json"))):
         return [DataDirectory(file.parent) for file in files]
-    raise NoClusterError(f"There is no cluster in {directory}; name its folder with --data, or its port with --port.")
+    message = f"There is no cluster in {directory}; name its folder with --data, or its port with --port."
+    if os.path.isfile(path.parent / "cluster.toml"):
+        message += " On a server, name its settings: --config cluster.toml --config router.toml."
+    raise NoClusterError(message)
 
 
 def running_cluster(path: Path) -> DataDirectory:

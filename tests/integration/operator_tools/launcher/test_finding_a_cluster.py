@@ -6,7 +6,7 @@ import socket
 
 import pytest
 
-from tests.support.launching import running
+from tests.support.launching import called, running
 from tests.support.waiting import eventually
 from trizone.__main__ import main
 from trizone.operator_tools.launcher.regions import region_ports
@@ -91,3 +91,10 @@ def test_a_stack_goes_to_the_first_region_unless_told_otherwise(tmp_path, capsys
         assert ":us-east-1:" in run(f"table describe {table}")["Table"]["TableArn"]
         assert main(["table", "delete", table]) == 2
         assert "name one" in capsys.readouterr().err
+
+
+def test_beside_a_servers_settings_the_error_names_their_option(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    assert "--config" not in called("cluster", "backup", "--unschedule").stderr
+    (tmp_path / "cluster.toml").touch()
+    assert "--config cluster.toml" in called("cluster", "backup", "--unschedule").stderr
