@@ -38,7 +38,8 @@ async def make_room(hosted: PausedReplica, space: DiskSpace, executor: BlockingE
             continue
         position = hosted.store.applied().position
         await _retry_without_checkpoint(hosted, space, executor)
-        await _retry_with_ballast(hosted, space, executor)
+        if _may_borrow(hosted):
+            await _retry_with_ballast(hosted, space, executor)
         if hosted.store.applied().position > position:  # a remedy has helped, so any refusal is of later entries
             queue.room_search = RoomSearch.TRYING
         elif queue.is_refused and not isinstance(queue.refusal, SpaceLent):
@@ -71,9 +72,13 @@ async def _retry_with_ballast(hosted: PausedReplica, space: DiskSpace, executor:
 
     It is lent in pieces, since the program that has filled the disk may take whatever is freed.
     """
-    for keep in space.ballast.steps():
-        if type(hosted.applying.refusal) is not StoreFull or hosted.replica.role != "leader":
-            return  # no loan helps a full map, and a follower can wait
-        if keep is not None and space.ballast_for_metadata <= keep < space.ballast.held:
-            async with space.lend_ballast(executor, keep):
-                hosted.applying.retry()
+    async with space.store_turn:
+        for keep in space.ballast.steps():
+            if _may_borrow(hosted) and keep is not None and space.ballast_for_metadata <= keep < space.ballast.held:
+                async with space.lend_ballast(executor, keep):
+                    hosted.applying.retry()
+
+
+def _may_borrow(hosted: PausedReplica) -> bool:
+    """Return whether this is a leader whose store lacks disk space. No loan helps a full map."""
+    return type(hosted.applying.refusal) is StoreFull and hosted.replica.role == "leader"

@@ -48,6 +48,8 @@ class DiskSpace:
         self.ballast = Ballast(disk, settings.data, node_ballast_bytes(settings.log_segment_bytes))
         self.is_lending = False
         """Whether the free space is the ballast's, so that writes which can wait must not take it."""
+        self.store_turn = asyncio.Lock()
+        """Held for all loans to one full store, so that the next store asks for no piece that is used up by then."""
         self._kept_in_loan = 0
         self._loan = asyncio.Lock()
         self._settings = settings

@@ -136,18 +136,21 @@ def test_all_disks_full(disks, tmp_path, kind, encrypted):
         assert count(client, "small") == 40
 
 
-def test_the_default_ballast_takes_the_writes_that_were_not_yet_applied(disks, tmp_path):
-    disks.mount("ext4", disk := tmp_path / "disk", 900)
+@pytest.mark.parametrize("kind", KINDS)
+def test_the_default_ballast_takes_the_writes_that_were_not_yet_applied(disks, tmp_path, kind):
+    disks.mount(kind, disk := tmp_path / "disk", 900)
     keys = ("--encrypt", "--encryption-key-file", str(tmp_path / "keys"))
     with running(disks, disk / "data", 0, *keys, "--set", f"log_segment_bytes={64 << 20}") as client:
         create(client, "small")
         create(client, "large")
         assert accepts(client, "small", 20)
         assert accepts(client, "large", 70, 300_000)
-        disks.fill(disk)
+        filler = disks.fill(disk)
         eventually(lambda: not accepts(client, "small", 1))
         client.delete_item(TableName="small", Key={"id": {"S": "19"}})
         assert (count(client, "small"), count(client, "large")) == (19, 70)
+        filler.unlink()
+        eventually(lambda: accepts(client, "small", 30), timeout=TIMEOUT_S)
 
 
 @pytest.mark.parametrize("kind", KINDS)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import errno
+from functools import partial
 from random import Random
 from unittest.mock import patch
 
@@ -193,3 +194,26 @@ async def test_a_leaders_store_borrows_by_eighths_while_another_program_takes_th
         await node.run_for(2)
     assert (hosted.store.applied().position == hosted.replica.last_position) == is_applied
     assert space.ballast.held == (64 - 8 * thefts - is_applied) * BLOCK
+
+
+@in_virtual_time
+async def test_many_leaders_need_one_loan_each_and_none_once_the_ballast_is_used_up():
+    disk, space = full_disk()
+    pages, node = disk.open("pages", create=True), LoneNode()
+    node.space.ballast = space.ballast
+    leaders = [node.leader(partition) for partition in range(1, 61)]
+
+    def write_a_page(write, batch):
+        if not disk.free("."):
+            raise StoreFull("no space")
+        pages.allocate(pages.size() + BLOCK)
+        write(batch)
+
+    with patch.object(space.ballast, "release", wraps=space.ballast.release) as release:
+        for hosted in leaders:
+            hosted.store.write = partial(write_a_page, hosted.store.write)
+            hosted.propose(leader_with_an_item().log[-1].payload)
+            acknowledge(hosted)
+            hosted.applying.flush()
+        await node.run_for(2)
+    assert (release.call_count, sum(hosted.out_of_space for hosted in leaders)) == (48, 12)
