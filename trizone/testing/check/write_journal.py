@@ -67,7 +67,7 @@ class WriteJournal:
         others = map(_as_prefix, (folder, Path(tempfile.gettempdir()), *KERNEL_FOLDERS, *temporary))
         self.unguarded = tuple(each for each in others if not any(top.startswith(each) for top in self.guarded))
         self.warnings: dict[str, str] = {}
-        """By path: why it could not be put back."""
+        """What could not be undone, and why: once for each path, and once for all new files."""
         self.notes = folder / "latest"
         self._first_run: list[_Note] = []
         self._existing: set[str] = set()
@@ -150,8 +150,13 @@ class WriteJournal:
         """Put back what the run has changed. A new folder stays if somebody else has put a file into it."""
         notes = self._read()
         found_absent = {path for each in notes if each.state in ("absent", "prefix") for path in _paths_of(each)}
-        if not any(map(self._may_be_lost, notes)):  # else any new file may hold its content, as an archive does
-            self._remove_new(found_absent - self._existing, notes)
+        new = set(filter(os.path.lexists, found_absent - self._existing))
+        lost = next(filter(self._may_be_lost, notes), None)
+        if lost is None:
+            self._remove_new(new, notes)
+        elif new:  # any of them may hold its content, as an archive does
+            warning = f"Warning: a rerun's new files stay, such as {min(new)}: one may be a backup of {lost.path}."
+            self.warnings.setdefault("new files", printable(warning))
         for note in notes:
             self._restore(note)
         for note in self._first_run:
@@ -161,7 +166,7 @@ class WriteJournal:
     def _may_be_lost(self, note: _Note) -> bool:
         """Return whether the run has changed or removed a file of the user that the journal has no copy of."""
         if note.state == "unknown":
-            return note.path in self._existing and not os.path.lexists(note.path)
+            return note.path in self._existing and not _is_folder(note.path)
         return note.state == "uncopied"
 
     def _remove_new(self, paths: set[str], notes: list[_Note]) -> None:

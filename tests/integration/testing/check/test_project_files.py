@@ -299,6 +299,7 @@ def test_the_undo_destroys_no_only_copy_and_writes_through_no_link(undone, tmp_p
     assert {name: (project / name).read_text() for name in expected} == expected
     assert not list((tmp_path / "shared").iterdir())
     assert "large, which cannot be put back: it has over 32 MB" in warnings
+    assert "a rerun's new files stay" in warnings
 
 
 CLOCK_TICK = "touch ../then; until touch ../now && [ ../now -nt ../then ]; do :; done"
@@ -326,6 +327,7 @@ def scripts(*steps):
         (COPY_BYTES_MAX + 1, [("rewrite", "written", "kept"), ("rewrite", "edited", "written")]),
         (COPY_BYTES_MAX + 1, [("link", "written", "kept"), ("remove", "written")]),
         (7, [("shell", "chmod 600 written"), ("rewrite", "written", "kept"), ("remove", "written")]),
+        (7, [("shell", "chmod 600 written"), ("rewrite", "written", "kept"), ("rewrite", "edited", "written")]),
         (7, [("copy", "written", "kept"), ("shell", "echo > written")]),
         (7, [("copy", "written", "partial"), ("move", "partial", "kept"), ("shell", "echo > written")]),
         (7, [("shell", "chmod 600 written"), ("move", "written", "kept"), ("rewrite", "edited", "written")]),
