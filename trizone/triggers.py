@@ -105,6 +105,8 @@ class Triggers:
     def wait(self, timeout: float = 10.0, *, cascade: bool = True) -> None:
         """Block until all enabled mappings have handled the writes that were made before this call.
 
+        Once records have been dropped, it waits at most one more second, so other shards may still be behind.
+
         Args:
             timeout: The longest wait, in seconds.
             cascade: Whether to wait also for the writes that follow, such as those that the functions make.

@@ -66,6 +66,7 @@ def test_the_batch_processor_of_powertools(python, runtime_client, trizone_clust
     with trigger_run(trizone_cluster.endpoint, *options, "--report-item-failures", "--retries", "1", "--bisect") as run:
         run.line_with('"function_name":"app-handler"')
         run.line_with("Dropped 1 record")
+        run.line_with("| saw good")  # its shard has another process, and `wait` ends a second after a drop
         with pytest.raises(TriggerError, match="dropped 1 record"):
             trizone_cluster.triggers.wait(30)
         assert seen(run).count("good") == 1
