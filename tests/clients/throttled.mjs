@@ -1,4 +1,4 @@
-// Writes 200 items of 4 units with the JavaScript SDK's default retries. Argument: the endpoint.
+// Writes 200 items of VALUE_BYTES with the JavaScript SDK's default retries. Argument: the endpoint.
 import { DynamoDBClient, PutItemCommand } from '@aws-sdk/client-dynamodb'
 
 const client = new DynamoDBClient({
@@ -7,6 +7,6 @@ const client = new DynamoDBClient({
   credentials: { accessKeyId: 'any', secretAccessKey: 'any' },
 })
 for (let number = 0; number < 200; number++) {
-  const Item = { p: { S: String(number) }, v: { S: 'x'.repeat(4000) } }
+  const Item = { p: { S: String(number) }, v: { S: 'x'.repeat(Number(process.env.VALUE_BYTES)) } }
   await client.send(new PutItemCommand({ TableName: 'throttled', Item }))
 }

@@ -1,6 +1,7 @@
-"""Writes 200 items of 4 units with PynamoDB's default retries. Argument: the endpoint."""
+"""Writes 200 items of VALUE_BYTES with PynamoDB's default retries. Argument: the endpoint."""
 
 # mypy: ignore-errors
+import os
 import sys
 
 from pynamodb.attributes import UnicodeAttribute
@@ -19,4 +20,4 @@ class Row(Model):
 
 
 for number in range(200):
-    Row(str(number), v="x" * 4000).save()
+    Row(str(number), v="x" * int(os.environ["VALUE_BYTES"])).save()
