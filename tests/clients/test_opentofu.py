@@ -18,8 +18,11 @@ from tests.clients.environments import (
 from tests.support.launching import isolated
 from tests.support.sources import ROOT
 
-TIMEOUT_S = 1_200
-"""The provider pauses for minutes after changes of replicas, and each of its many starts takes seconds of CPU."""
+TIMEOUT_S = 2_400
+"""The provider pauses for minutes after changes of replicas, and each of its many starts takes seconds of CPU.
+
+Beside the other clusters of `make test-full` on two slow cores, each of the six commands takes about four minutes.
+"""
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(INSTALL_SECONDS_MAX + TIMEOUT_S)]
 
