@@ -66,6 +66,11 @@ def _split(cluster: ServerCluster, _: int) -> Progress:
     yield from _waiting(lambda: not client.run(reading).running)
     if (job := client.run(reading)).state != "COMPLETED":
         sys.exit(f"The split failed: {job.note}")
+
+    def serving_children() -> int:
+        return sum(each.parent == partition.partition and bool(each.leader) for each in client.status().partitions)
+
+    yield from _waiting(lambda: serving_children() == 2)  # the job ends before the nodes hear of the children
     yield partition.items or 0
 
 

@@ -64,9 +64,9 @@ def test_every_load_runs_over_delayed_links_once_the_leaders_have_settled(tmp_pa
 
 
 @pytest.mark.slow
-@pytest.mark.timeout(400)
+@pytest.mark.timeout(800)
 def test_every_job_finishes_on_cold_data(tmp_path, kept):
-    found = measured(tmp_path, kept, "--only=jobs", "--no-settle")
+    found = measured(tmp_path, kept, "--only=jobs", "--no-settle", "--job-seconds=120")
     assert [name for name, each in found.items() if each["items"] and "unfinished" not in each] == GROUPS["jobs"]
     assert found["scrub"]["read_kb_per_item"] > 3
     assert found["split"]["new_partitions"] == 2
