@@ -25,7 +25,7 @@ def peak_of(command):
 
 
 @pytest.mark.skipif(sys.platform != "linux", reason="reads /proc")
-@pytest.mark.timeout(900)
+@pytest.mark.timeout(3600)  # beside other clusters, each process may get only a tenth of a core
 @pytest.mark.parametrize(
     ("count", "padding"),
     [pytest.param(4_000, 15_000, marks=pytest.mark.slow), pytest.param(1_000_000, 40, marks=pytest.mark.slow)],
@@ -37,7 +37,7 @@ def test_a_select_streams_in_constant_memory(count, padding, tmp_path):
         for table, items in (("tenth", count // 10), ("whole", count)):
             with (file := tmp_path / f"{table}.json").open("w") as lines:
                 lines.writelines(f'{{"id": {number}, "text": "{"x" * padding}"}}\n' for number in range(items))
-            assert finished("table", "import", str(file), "--key", "id:N", *data, timeout=600).returncode == 0
+            assert finished("table", "import", str(file), "--key", "id:N", *data, timeout=1800).returncode == 0
         for name, other_lines in (("json", 0), ("typed-json", 0), ("csv", 1)):
             select = trizone_command("sql", *data, "--format", name, "-e")
             _, tenth_mb = peak_of([*select, "SELECT * FROM tenth"])
