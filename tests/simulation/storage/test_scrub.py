@@ -277,7 +277,7 @@ def test_a_store_without_room_goes_on_once_there_is_some(whose: Callable[[Snapsh
 
         def refuse(store: MemoryStore, batch: WriteBatch) -> None:
             nonlocal tries
-            if store is full and tries < 12:
+            if store is full:
                 tries += 1
                 raise StoreFull("MDB_SHORT_WRITE")
             write(store, batch)
@@ -285,9 +285,9 @@ def test_a_store_without_room_goes_on_once_there_is_some(whose: Callable[[Snapsh
         with patch.object(MemoryStore, "write", refuse):
             await made.write(30)
             await made.check_items()
-            assert tries < 12, "another replica leads meanwhile"
-            await made.settle()
-        assert tries == 12
+            assert leader(made) != victim
+            assert await until(lambda: tries >= 12, 30)
+        await made.settle()
         made.check()
         await made.check_items()
 
