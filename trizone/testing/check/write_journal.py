@@ -16,7 +16,7 @@ import os
 import shutil
 import stat
 import tempfile
-from collections import deque
+from collections import defaultdict, deque
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from hashlib import sha256
@@ -71,6 +71,7 @@ class WriteJournal:
         self.notes = folder / "latest"
         self._first_run: list[_Note] = []
         self._existing: set[str] = set()
+        self._existing_by_size: defaultdict[int, list[str]] = defaultdict(list)
         self._begun_at_ns = 0
 
     def list_existing(self) -> None:
@@ -86,6 +87,8 @@ class WriteJournal:
                         self._existing.add(entry.path)
                         if entry.is_dir(follow_symlinks=False):
                             folders.append(entry.path)
+                        elif size := _file_size(entry.path):
+                            self._existing_by_size[size].append(entry.path)
 
     def begin(self) -> None:
         """Forget the notes of the previous run."""
@@ -106,11 +109,11 @@ class WriteJournal:
         """Note a file that is about to be opened for writing, through any links."""
         self._note(os.path.realpath(path))
 
-    def before_creation(self, path: str) -> None:
-        """Note a folder or a link that is about to be made."""
+    def before_entry_change(self, path: str) -> None:
+        """Note one entry that is about to be made or removed, without a link's target or a folder's content."""
         self._note(_entry(path))
 
-    def before_removal(self, path: str) -> None:
+    def before_tree_removal(self, path: str) -> None:
         """Note a path that is about to be removed, with all that it contains."""
         if self.guards(top := _entry(path)):
             for each in _tree(top):
@@ -118,7 +121,7 @@ class WriteJournal:
 
     def before_move(self, source: str, target: str) -> None:
         """Note both sides of a rename."""
-        self.before_removal(source)
+        self.before_tree_removal(source)
         source = _entry(source)
         if self.guards(target := _entry(target)):
             for each in _tree(source):
@@ -170,10 +173,19 @@ class WriteJournal:
         return note.state == "uncopied"
 
     def _remove_new(self, paths: set[str], notes: list[_Note]) -> None:
-        """Remove the paths, except for the backups of files that have changed and cannot be put back."""
+        """Remove the paths, except for the backups of files that have changed and cannot be put back.
+
+        A copy that is made by reading and writing has no note, so a file of the same size counts as a backup too.
+        """
         restorable = {each.path for each in notes if each.state == "file"}
-        backups = (each for each in notes if each.state == "backup" and each.content not in restorable)
-        needed = {each.path for each in backups if not os.path.exists(each.content) or self._has_changed(each.content)}
+
+        def is_lost(original: str) -> bool:
+            return original not in restorable and (not os.path.exists(original) or self._has_changed(original))
+
+        needed = {each.path for each in notes if each.state == "backup" and is_lost(each.content)}
+        sizes = {path: _file_size(path) for path in paths}
+        lost_sizes = {size for size in set(sizes.values()) if any(map(is_lost, self._existing_by_size[size]))}
+        needed |= {path for path, size in sizes.items() if size in lost_sizes}
         for path in sorted(paths - needed, reverse=True):
             with suppress(OSError):
                 if _entry(path) == path:  # no link has taken the place of one of its folders
@@ -264,6 +276,14 @@ def _entry(path: str) -> str:
 
 def _is_folder(path: str) -> bool:
     return os.path.isdir(path) and not os.path.islink(path)
+
+
+def _file_size(path: str) -> int:
+    """Return the size of a regular file, and 0 for any other path."""
+    with suppress(OSError):
+        status = os.lstat(path)
+        return status.st_size if stat.S_ISREG(status.st_mode) else 0
+    return 0
 
 
 def _tree(path: str) -> Iterator[str]:

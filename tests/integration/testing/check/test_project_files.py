@@ -329,6 +329,8 @@ def scripts(*steps):
         (7, [("shell", "chmod 600 written"), ("rewrite", "written", "kept"), ("remove", "written")]),
         (7, [("shell", "chmod 600 written"), ("rewrite", "written", "kept"), ("rewrite", "edited", "written")]),
         (7, [("copy", "written", "kept"), ("shell", "echo > written")]),
+        (7, [("rewrite", "written", "kept"), ("shell", "echo > written")]),
+        (7, [("rewrite", "written", "kept"), ("shell", "rm written")]),
         (7, [("copy", "written", "partial"), ("move", "partial", "kept"), ("shell", "echo > written")]),
         (7, [("shell", "chmod 600 written"), ("move", "written", "kept"), ("rewrite", "edited", "written")]),
         (7, [("shell", "mv written aside"), ("rewrite", "edited", "written"), ("shell", "mv aside written")]),
@@ -340,6 +342,24 @@ def test_the_only_copy_of_a_file_stays_however_it_was_made(undone, project, size
     content = (project / "written").read_bytes()
     undone(*scripts(*steps))
     assert any(each.read_bytes() == content for each in project.iterdir() if each.is_file())
+
+
+def test_a_removal_that_fails_for_a_full_folder_leaves_the_users_edits_in_it(undone, project):
+    in_python = """
+from contextlib import suppress
+os.removedirs("old/empty")
+with suppress(OSError):
+    os.remove("old")
+os.system("echo by the user > old/deep/file")
+"""
+    in_node = """
+fs.rmdirSync("old/empty");
+for (const remove of [fs.rmdirSync, fs.unlinkSync, fs.rmSync]) assert.throws(() => remove("old"));
+child_process.execSync("echo by the user > old/deep/file");
+"""
+    undone(in_python, in_node)
+    assert (project / "old/deep/file").read_text() == "by the user\n"
+    assert (project / "old/empty").is_dir()
 
 
 def test_a_file_that_another_programs_output_replaces_is_saved(undone):

@@ -67,15 +67,15 @@ class FileGuard:
                     journal.before_write(os.fsdecode(path))
                 case ("os.truncate", path, *_) | ("os.utime" | "os.chmod", path, *_, -1):
                     journal.before_write(os.fsdecode(path))
-                case ("os.mkdir", path, _, -1) | ("os.symlink", _, path, -1):
-                    journal.before_creation(os.fsdecode(path))
+                case ("os.mkdir", path, _, -1) | ("os.symlink", _, path, -1) | ("os.remove" | "os.rmdir", path, -1):
+                    journal.before_entry_change(os.fsdecode(path))
                 case ("os.link", source, target, -1, -1):
                     journal.before_write(os.fsdecode(source))  # a new link counts as a change of the file
-                    journal.before_creation(os.fsdecode(target))
+                    journal.before_entry_change(os.fsdecode(target))
                 case ("shutil.copyfile", source, target):
                     journal.before_copy(os.fsdecode(source), os.fsdecode(target))
-                case ("os.remove" | "os.rmdir", path, -1) | ("shutil.rmtree", path, None) | ("shutil.rmtree", path):
-                    journal.before_removal(os.fsdecode(path))
+                case ("shutil.rmtree", path, None) | ("shutil.rmtree", path):
+                    journal.before_tree_removal(os.fsdecode(path))
                 case ("os.rename", source, target, -1, -1):
                     journal.before_move(os.fsdecode(source), os.fsdecode(target))
 

@@ -107,14 +107,19 @@ function beforeOpen(file, flags) {
   if (typeof flags === "number" ? flags & CHANGING : typeof flags === "string" && /[wa+]/.test(flags)) beforeWrite(file);
 }
 
-function beforeCreation(file) {
+function beforeEntryChange(file) {
   note(entry(absolute(file)));
 }
 
-function beforeRemoval(file) {
+function beforeTreeRemoval(file) {
   const top = entry(absolute(file));
   if (!guards(top)) return;
   for (const each of tree(top)) note(each);
+}
+
+function beforeRemoval(file, options) {
+  if (options?.recursive) beforeTreeRemoval(file);
+  else beforeEntryChange(file); // it fails for a folder that has content
 }
 
 function beforeCopy(source, target) {
@@ -142,11 +147,11 @@ function moveBackup(source, target) {
 
 function beforeLink(source, target) {
   beforeWrite(source); // a new link counts as a change of the file
-  beforeCreation(target);
+  beforeEntryChange(target);
 }
 
 function beforeMove(source, target) {
-  beforeRemoval(source);
+  beforeTreeRemoval(source);
   const [from, to] = [source, target].map((each) => entry(absolute(each)));
   if (!guards(to)) return;
   for (const each of tree(from)) {
@@ -169,10 +174,10 @@ const BEFORE = {
   utimes: beforeWrite,
   chmod: beforeWrite,
   copyFile: (source, target) => noteCopy(resolved(absolute(source)), resolved(absolute(target))),
-  mkdir: beforeCreation,
+  mkdir: beforeEntryChange,
   link: beforeLink,
-  symlink: (_, target) => beforeCreation(target),
-  unlink: beforeRemoval,
+  symlink: (_, target) => beforeEntryChange(target),
+  unlink: beforeEntryChange,
   rmdir: beforeRemoval,
   rm: beforeRemoval,
   cp: beforeCopy,
