@@ -55,6 +55,14 @@ def test_the_summary_names_failures_crashes_and_skips_of_all_stages(sample, tmp_
     ]
 
 
+def test_a_stage_that_runs_alone_starts_after_the_background_has_ended(tmp_path):
+    """The background stage writes more than a pipe holds, so it cannot end before the runner reads its output."""
+    ended = tmp_path / "ended"
+    background = Stage("background", ("sh", "-c", f"printf '%1100000s'; touch '{ended}'"), background=True)
+    alone = Stage("alone", ("sh", "-c", f"test -e '{ended}'"), alone=True)
+    assert [each.status for each in run_stages([background, alone], [], tmp_path)] == [0, 0]
+
+
 @pytest.mark.parametrize(("statuses", "passes"), [((0, 5), True), ((5, 5), False), ((1, 0), False), ((0, -9), False)])
 def test_a_tier_passes_if_some_tests_ran_and_no_stage_failed(statuses, passes):
     assert has_passed([Finished("stage", status, []) for status in statuses]) == passes

@@ -29,6 +29,8 @@ class Stage(NamedTuple):
     background: bool = False
     favoured: bool = False
     """Whether its tests start so many services that they need a larger share of the CPU."""
+    alone: bool = False
+    """Whether it waits for the background stages. Their low priority means nothing to processes in other cgroups."""
 
 
 def standard() -> list[Stage]:
@@ -57,7 +59,8 @@ def repetitions(tests: Sequence[str]) -> list[Stage]:
 
 def full() -> list[Stage]:
     computing, clusters, unit = _stages((*CLUSTERS, "tests/clients"))
-    return [computing, clusters._replace(favoured=True), unit, Stage("containers", ("tools/test-compose", "-m", ""))]
+    containers = Stage("containers", ("tools/test-compose", "-m", ""), alone=True)
+    return [computing, clusters._replace(favoured=True), unit, containers]
 
 
 def soak(now: float, minutes: float) -> list[Stage]:

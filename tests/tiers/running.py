@@ -23,12 +23,20 @@ def run_stages(stages: Sequence[Stage], arguments: Sequence[str], folder: Path) 
     Each stage adds its results to a file in `folder`, and leaves out the tests that this file shows as finished.
     """
     processes, statuses = {}, {}
+
+    def finish_background() -> None:
+        for stage, process in processes.items():
+            if stage not in statuses:
+                statuses[stage] = _follow(stage, process)
+
     try:
         for stage in stages:
+            if stage.alone:
+                finish_background()
             processes[stage] = _start(stage, arguments, folder / stage.name)
             if not stage.background:
                 statuses[stage] = _follow(stage, processes[stage])
-        statuses |= {stage: _follow(stage, processes[stage]) for stage in stages if stage.background}
+        finish_background()
     except KeyboardInterrupt:
         _interrupt([process for process in processes.values() if process.poll() is None])
     return [Finished(each.name, statuses.get(each, INTERRUPTED), read_results(folder / each.name)) for each in stages]
