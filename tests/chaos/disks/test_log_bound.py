@@ -88,7 +88,7 @@ async def test_one_busy_partition_of_many_does_not_outgrow_the_log(tmp_path: Pat
         tables = [f"table-{number:03}" for number in range(TABLES)]
         for table in tables:
             await create_table(client, table)
-        views = await cluster.whole()
+        views = [view for view in await cluster.whole() if view.table in tables]
         assert len(views) == PARTITIONS
         for view in views:  # an entry of each lies at the log's beginning
             await put(client, view.table, key_in(view, "once"), 100)
