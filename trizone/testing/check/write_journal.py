@@ -156,7 +156,7 @@ class WriteJournal:
         new = set(filter(os.path.lexists, found_absent - self._existing))
         lost = next(filter(self._may_be_lost, notes), None)
         if lost is None:
-            self._remove_new(new, notes)
+            _remove_new(new - self._backups_among(new, notes, found_absent))
         elif new:  # any of them may hold its content, as an archive does
             warning = f"Warning: a rerun's new files stay, such as {min(new)}: one may be a backup of {lost.path}."
             self.warnings.setdefault("new files", printable(warning))
@@ -172,24 +172,27 @@ class WriteJournal:
             return note.path in self._existing and not _is_folder(note.path)
         return note.state == "uncopied"
 
-    def _remove_new(self, paths: set[str], notes: list[_Note]) -> None:
-        """Remove the paths, except for the backups of files that have changed and cannot be put back.
+    def _backups_among(self, new: set[str], notes: list[_Note], found_absent: set[str]) -> set[str]:
+        """Return the new files that may be backups of files which have changed and cannot be put back.
 
         A copy that is made by reading and writing has no note, so a file of the same size counts as a backup too.
         """
         restorable = {each.path for each in notes if each.state == "file"}
+        copies = (each for each in notes if each.state == "backup" and each.content not in restorable)
+        backups = {each.path for each in copies if self._is_changed_or_gone(each.content)}
 
-        def is_lost(original: str) -> bool:
-            return original not in restorable and (not os.path.exists(original) or self._has_changed(original))
+        results = (each.path for each in self._first_run if each.state == "file")
+        restorable |= {path for path in results if path in found_absent or not os.path.lexists(path)}
+        sizes = {path: _file_size(path) for path in new}
+        for size in set(sizes.values()):
+            if any(path not in restorable and self._is_changed_or_gone(path) for path in self._existing_by_size[size]):
+                backups.update(path for path in new if sizes[path] == size)
+        return backups
 
-        needed = {each.path for each in notes if each.state == "backup" and is_lost(each.content)}
-        sizes = {path: _file_size(path) for path in paths}
-        lost_sizes = {size for size in set(sizes.values()) if any(map(is_lost, self._existing_by_size[size]))}
-        needed |= {path for path, size in sizes.items() if size in lost_sizes}
-        for path in sorted(paths - needed, reverse=True):
-            with suppress(OSError):
-                if _entry(path) == path:  # no link has taken the place of one of its folders
-                    _remove(path)
+    def _is_changed_or_gone(self, path: str) -> bool:
+        with suppress(OSError):
+            return self._has_changed(path)
+        return True
 
     def _save_backup(self, original: str, backup: str) -> None:
         with FileIO(f"{self._file_of(backup)}.backup.json", "w") as file:
@@ -320,6 +323,13 @@ def _state_of(path: str, copy: Path) -> _Note:
                 return _Note(path, "file", str(copy), stat.S_IMODE(status.st_mode), status.st_mtime, str(status.st_ino))
         copy.unlink(missing_ok=True)
     return _Note(path, "uncopied")
+
+
+def _remove_new(paths: set[str]) -> None:
+    for path in sorted(paths, reverse=True):
+        with suppress(OSError):
+            if _entry(path) == path:  # no link has taken the place of one of its folders
+                _remove(path)
 
 
 def _remove(path: str) -> None:

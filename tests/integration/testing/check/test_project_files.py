@@ -194,8 +194,9 @@ def test_every_change_by_node_is_undone_but_not_that_of_another_process(project)
 
 
 @needs_node
-def test_the_first_runs_results_return_after_a_script_has_removed_them(project):
-    script = """rm -rf out; mkdir out; node -e 'fs.writeFileSync("out/result", `${process.pid}`)'"""
+@pytest.mark.parametrize("file", ['"out/result", `${process.pid}`', '`out/result-${process.pid}`, "one size"'])
+def test_the_first_runs_results_return_after_a_script_has_removed_them(project, file):
+    script = f"rm -rf out; mkdir out; node -e 'fs.writeFileSync({file})'"
     hook = hook_for(project)
     run_with(hook, project, "sh", "-c", script)
     hook.journal.keep_first_run()
