@@ -70,8 +70,9 @@ class WriteJournal:
         """What could not be undone, and why: once for each path, and once for all new files."""
         self.notes = folder / "latest"
         self._first_run: list[_Note] = []
+        self._intact_results: set[str] = set()
         self._existing: set[str] = set()
-        self._existing_by_size: defaultdict[int, list[str]] = defaultdict(list)
+        self._existing_by_size: defaultdict[int, set[str]] = defaultdict(set)
         self._begun_at_ns = 0
 
     def list_existing(self) -> None:
@@ -88,10 +89,16 @@ class WriteJournal:
                         if entry.is_dir(follow_symlinks=False):
                             folders.append(entry.path)
                         elif size := _file_size(entry.path):
-                            self._existing_by_size[size].append(entry.path)
+                            self._existing_by_size[size].add(entry.path)
 
     def begin(self) -> None:
-        """Forget the notes of the previous run."""
+        """Forget the notes of the previous run, and see which of the first run's files have been edited since."""
+        self._intact_results.clear()
+        for note in (each for each in self._first_run if each.state == "file"):
+            if _has_noted_content(note):
+                self._intact_results.add(note.path)
+            elif size := _file_size(note.path):
+                self._existing_by_size[size].add(note.path)
         shutil.rmtree(self.notes, ignore_errors=True)
         self.notes.mkdir(parents=True, exist_ok=True)
         marker = self.notes / "begun"
@@ -181,8 +188,7 @@ class WriteJournal:
         copies = (each for each in notes if each.state == "backup" and each.content not in restorable)
         backups = {each.path for each in copies if self._is_changed_or_gone(each.content)}
 
-        results = (each.path for each in self._first_run if each.state == "file")
-        restorable |= {path for path in results if path in found_absent or not os.path.lexists(path)}
+        restorable |= {path for path in self._intact_results if path in found_absent or not os.path.lexists(path)}
         sizes = {path: _file_size(path) for path in new}
         for size in set(sizes.values()):
             if any(path not in restorable and self._is_changed_or_gone(path) for path in self._existing_by_size[size]):
