@@ -170,7 +170,8 @@ class WriteJournal:
         for note in notes:
             self._restore(note)
         for note in self._first_run:
-            if note.path in found_absent or not os.path.lexists(note.path):
+            was_edited = note.state == "file" and note.path not in self._intact_results
+            if not os.path.lexists(note.path) or (note.path in found_absent and not was_edited):
                 self._restore(note)
 
     def _may_be_lost(self, note: _Note) -> bool:

@@ -347,15 +347,22 @@ def test_the_only_copy_of_a_file_stays_however_it_was_made(undone, project, size
 
 @needs_node
 @pytest.mark.parametrize("edit", ["WRITTEN", "an edit of another size"])
-def test_the_only_copy_of_an_edit_after_the_first_run_stays(project, edit):
+@pytest.mark.parametrize(
+    ("holder", "steps"),
+    [
+        ("kept", [("rewrite", "written", "kept"), ("shell", "rm written")]),
+        ("written", [("shell", "mv written aside"), ("rewrite", "edited", "written"), ("shell", "mv aside written")]),
+    ],
+)
+def test_the_only_copy_of_an_edit_after_the_first_run_stays(project, edit, holder, steps):
     hook = hook_for(project)
     run_with(hook, project, "node", "-e", "fs.chmodSync('written', 0o600)")
     hook.journal.keep_first_run()
     (project / "written").write_text(edit)
-    _, in_node = scripts(("rewrite", "written", "kept"), ("shell", "rm written"))
+    _, in_node = scripts(*steps)
     run_with(hook, project, "node", "-e", in_node)
     hook.journal.undo()
-    assert (project / "kept").read_text() == edit
+    assert (project / holder).read_text() == edit
 
 
 def test_a_removal_that_fails_for_a_full_folder_leaves_the_users_edits_in_it(undone, project):
