@@ -194,9 +194,15 @@ def test_every_change_by_node_is_undone_but_not_that_of_another_process(project)
 
 
 @needs_node
-@pytest.mark.parametrize("file", ['"out/result", `${process.pid}`', '`out/result-${process.pid}`, "one size"'])
-def test_the_first_runs_results_return_after_a_script_has_removed_them(project, file):
-    script = f"rm -rf out; mkdir out; node -e 'fs.writeFileSync({file})'"
+@pytest.mark.parametrize(
+    "writes",
+    [
+        'fs.writeFileSync("out/result", `${process.pid}`)',
+        'for (const name of ["result", process.pid]) fs.writeFileSync(`out/${name}`, "one size")',
+    ],
+)
+def test_the_first_runs_results_return_after_a_script_has_removed_them(project, writes):
+    script = f"rm -rf out; mkdir out; node -e '{writes}'"
     hook = hook_for(project)
     run_with(hook, project, "sh", "-c", script)
     hook.journal.keep_first_run()
@@ -358,11 +364,24 @@ def test_the_only_copy_of_an_edit_after_the_first_run_stays(project, edit, holde
     hook = hook_for(project)
     run_with(hook, project, "node", "-e", "fs.chmodSync('written', 0o600)")
     hook.journal.keep_first_run()
+    run_with(hook, project, "true")
+    hook.journal.undo()
     (project / "written").write_text(edit)
     _, in_node = scripts(*steps)
     run_with(hook, project, "node", "-e", in_node)
     hook.journal.undo()
     assert (project / holder).read_text() == edit
+
+
+@needs_node
+def test_the_backup_of_a_first_runs_file_stays_if_a_script_overwrites_that_file(project):
+    hook = hook_for(project)
+    run_with(hook, project, "node", "-e", "fs.writeFileSync('result', 'of the first run')")
+    hook.journal.keep_first_run()
+    _, in_node = scripts(("rewrite", "result", "kept"), ("shell", "echo > result"))
+    run_with(hook, project, "node", "-e", in_node)
+    hook.journal.undo()
+    assert (project / "kept").read_text() == "of the first run"
 
 
 def test_a_removal_that_fails_for_a_full_folder_leaves_the_users_edits_in_it(undone, project):
