@@ -103,7 +103,7 @@ def replica_report(hosted: HostedReplica, filled: Iterable[int], sent: Mapping[b
 
 def _newer_keys(hosted: HostedReplica, keys: TableKeys) -> bytes:
     """Return the replica's keys if the catalog lacks one of them. A recovery then takes them over."""
-    if (table := hosted.wanted_schema) is None:
+    if (table := hosted.proposals.wanted_schema) is None:
         return b""
     known = len(table.encryption.data_keys) if table.encryption else 0
     return msgspec.json.encode(keys) if len(keys.data_keys) > known else b""

@@ -385,7 +385,8 @@ class ReaderLoop:
         if reader.feed.filled:
             reader.filled = True
             # Nobody waits for the backfill of an index that was created with its table.
-            if hosted.wanted_schema is None or hosted.wanted_schema.schema_version > 1 or hosted.wanted_schema.replicas:
+            wanted = hosted.proposals.wanted_schema
+            if wanted is None or wanted.schema_version > 1 or wanted.replicas:
                 self._report()
         elif not fill.done and reader.fill_entry <= hosted.partition.applied.position:
             self._step_backfill(hosted, reader, fill)

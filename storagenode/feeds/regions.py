@@ -185,8 +185,8 @@ class Regions:
             if highest > clock.floor and (
                 clock.has_stamps_ahead or self._topology().required_level >= Feature.AGREED_TIME
             ):
-                hosted.payloads.append(clock.raise_floor(highest))
+                hosted.proposals.payloads.append(clock.raise_floor(highest))
             if request.is_horizon and request.stamp > load_horizon(hosted.store):
-                hosted.payloads.append(encode_horizon(request.stamp))
+                hosted.proposals.payloads.append(encode_horizon(request.stamp))
             hosted.propose(encode_tombstones(found))
         return storage_pb2.WriteReply(dropped=len(found), more=bool(led.tombstones_through))

@@ -3,7 +3,7 @@
 The core (`Replica`) and the state machine (`PartitionMachine`) only decide. This is their I/O shell: it calls them, and
 performs the core's `Effects` in the prescribed order. An epoch is Raft's term, and a position is its log index.
 
-A write is added to `payloads`, proposed, and answered when it commits. The store usually applies it a little later.
+A write is gathered in `proposals`, proposed, and answered when it commits. The store usually applies it a little later.
 
 A *log replica* votes but stores no items. A split *seals* (closes) a partition and passes its keys to two *children*.
 *Readers* are the indexes, streams, other regions and archive that follow its changes. `health` is `WHOLE` unless the
@@ -19,8 +19,6 @@ from contextlib import contextmanager
 from functools import partial
 from weakref import WeakSet
 
-from trizone.cluster.catalog.recoveries import AHEAD
-from trizone.cluster.catalog.setbacks import held_for_setback
 from trizone.cluster.key_range import ALL_KEYS, KeyRange
 from trizone.cluster.runtime.executor import BlockingExecutor
 from trizone.cluster.wire import common_pb2
@@ -48,13 +46,14 @@ from trizone.storagenode.replicas.full_stores import make_room
 from trizone.storagenode.replicas.health import WHOLE, Damage, Event, Reached, Rebuilt, ReplicaHealth, step
 from trizone.storagenode.replicas.incidents import DECIDES_WRITES, ReplicaWork
 from trizone.storagenode.replicas.pending_answers import PendingAnswers
+from trizone.storagenode.replicas.proposals import Proposals
 from trizone.storagenode.replicas.replacing.causes import Cause
 from trizone.storagenode.replicas.replacing.sources import needs_state_of
 from trizone.storagenode.replicas.replacing.state import StoreState
 from trizone.storagenode.replicas.split_progress import SplitProgress
 from trizone.storagenode.replicas.states import FORBIDDEN_BY, ReplicaState, StorePurpose, core_states, health_states
 from trizone.storagenode.replicas.use import ReplicaUse
-from trizone.storagenode.state.commands.encrypted import encrypt_payload, is_encrypted, may_show_items
+from trizone.storagenode.state.commands.encrypted import is_encrypted, may_show_items
 from trizone.storagenode.state.lineage import is_seal
 from trizone.storagenode.state.locked import LockedMachine, committed_seal, halted_machine
 from trizone.storagenode.state.partition import PartitionMachine
@@ -99,8 +98,6 @@ class HostedReplica:
         self.partition = self._new_machine(None, None)
         self.locked = isinstance(self.partition, LockedMachine)
         self.meter = self.partition.items.meter = context.meters.of(partition_id, table_id)
-        self.wanted_schema: Table | None = None
-        """The catalog's definition of the table, which a leader proposes if its own is older."""
         self.dropped = False
         self.has_failed_sync = False
         """Whether the store was closed after a failed sync. The node stops, and its next start rebuilds the store."""
@@ -110,8 +107,7 @@ class HostedReplica:
         self.led_epoch = 0  # the last epoch in which it led
         self.steps = 0
         """A counter that rises with every event on the replica."""
-        self.payloads: list[bytes] = []
-        """Commands that are gathered for the next `propose_gathered`."""
+        self.proposals = Proposals(self, context)
         self.answers = PendingAnswers()
         self.watchers: dict[object, Callable[[], object]] = {}
         """Callbacks that run once, when the applied state next changes or leadership is lost.
@@ -297,7 +293,7 @@ class HostedReplica:
 
     def _reload_machine(self) -> None:
         """Discard the changes in flight. The replica is locked until the entries that it has proposed are applied."""
-        self.propose_gathered()
+        self.proposals.propose_gathered()
         if not self._context.may_defer():
             self.perform(self.replica.elections.step_down(self._context.clock.boottime()))
         elif not self.locked:
@@ -313,7 +309,7 @@ class HostedReplica:
         """Serve again. The keys are in memory, no entry is deferred, and a leader has applied its whole log."""
         self._replace_machine(self.partition)
         self.events.role_changed(self)
-        self._propose_schema()
+        self.proposals.propose_schema()
 
     def touch(self) -> None:
         """Count an event that has no effects to `perform`."""
@@ -355,29 +351,6 @@ class HostedReplica:
         if committed_seal(self.partition) is not None:
             self.events.sealed(self)
 
-    @property
-    def next_position(self) -> int:
-        """The position of the next entry added to `payloads`."""
-        return self.replica.last_position + 1 + len(self.payloads)
-
-    def propose_gathered(self) -> None:
-        """Propose `payloads` as one group of entries."""
-        payloads, self.payloads = self.payloads, []
-        if not payloads:
-            return
-        try:
-            if (schema := self.partition.schema) is not None and schema.encryption is not None:
-                cipher = self.store.keys.cipher_of(schema.encryption)
-                payloads = [encrypt_payload(payload, cipher) for payload in payloads]
-        except Exception as error:  # replies and changes in flight already count on these entries
-            self.contain(ReplicaWork.APPLYING, error, self.next_position)
-            return
-        try:
-            self.perform(self.replica.propose(payloads, self._context.clock.boottime()))
-        except Exception as error:  # the core and the node's log may disagree now, so no caller may contain this
-            self._context.tasks.fail(error)
-            raise
-
     def learn(self, table_id: int, nodes: dict[int, int]) -> None:
         """Record replica locations from the catalog. Only the log determines the membership."""
         if table_id != self.table_id:
@@ -411,31 +384,15 @@ class HostedReplica:
 
     def want_schema(self, table: Table) -> None:
         """Record the catalog's definition of the table. A leader that has an older one writes it to the log."""
-        self.wanted_schema = table
+        self.proposals.want_schema(table)
         if not self.replica.log_only:
             self.store.keys.learn(table)
             self.lock_if_keyless()
-        self._propose_schema()
+        self.proposals.propose_schema()
 
     def propose(self, payload: bytes) -> int:
         """Propose an internal entry and return its position. Only on a leader that may write."""
-        position = self.next_position
-        self.payloads.append(payload)
-        self.propose_gathered()
-        return position
-
-    def _propose_schema(self) -> None:
-        wanted, current = self.wanted_schema, self.partition.schema
-        if wanted is None or self.locked or not (self.replica.may_write() or self.replica.begins_log):
-            return
-        if self.replica.membership.version >= AHEAD:
-            wanted = held_for_setback(self._context.topology(), wanted, self.partition_id, self.replica.membership)
-        if current is None or current.schema_version < wanted.schema_version:
-            try:
-                self.payloads.append(self.partition.propose_schema(wanted))
-            except Exception as error:
-                self.contain(ReplicaWork.APPLYING, error, self.next_position)
-            self.propose_gathered()
+        return self.proposals.propose(payload)
 
     def step(self, message: Message) -> None:
         """Process a message from another replica."""
@@ -574,7 +531,7 @@ class HostedReplica:
         self.perform(self.replica.applied_to(position))
         if self.partition.split is not None or (self.locked and committed_seal(self.partition) is not None):
             self.events.sealed(self)
-        self._propose_schema()
+        self.proposals.propose_schema()
         if self.feeds_readers:
             self.events.changed(self)
         if self.watchers:
@@ -591,13 +548,13 @@ class HostedReplica:
             self._refuse_waiting()
         self._was_leader = leads
         self.events.role_changed(self)
-        self._propose_schema()
+        self.proposals.propose_schema()
         if self.partition.readers.positions:
             self.events.changed(self)
 
     def _refuse_waiting(self) -> None:
         """Refuse pending writes after losing leadership. The router's retry resolves their outcome by operation id."""
-        self.payloads.clear()
+        self.proposals.payloads.clear()
         self.partition.abandon()
         self.answers.refuse_all(self.refusal(Refusal.NOT_LEADER))
         self._notify_watchers()

@@ -90,11 +90,12 @@ class WriteHandler:
             return False
         wall_ms = int(self._clock.wall() * 1000)
         self._rewinding.check(hosted, wall_ms)
-        position = hosted.next_position
+        proposals = hosted.proposals
+        position = proposals.next_position
         decision = hosted.partition.decide(request, wall_ms, position, responder.first, self._rewinding.is_enabled)
         responder = responder_for_part(decision.calls, responder, defer)
         if isinstance(decision, Propose):
-            hosted.payloads.append(decision.payload)
+            proposals.payloads.append(decision.payload)
             size = len(decision.payload) + ENTRY_BYTES
             hosted.answers.expect(position, (responder, decision.reply), size=size)
             self._with_pending_writes.add(hosted.answers)

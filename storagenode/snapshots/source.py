@@ -157,7 +157,11 @@ class SnapshotSource:
         if sending is None or sending.manifest != request.manifest:
             sending = await self._begin(hosted, request)
             if sending is None:
-                if hosted.serving and hosted.splitting.held is None and request.position == hosted.next_position:
+                if (
+                    hosted.serving
+                    and hosted.splitting.held is None
+                    and request.position == hosted.proposals.next_position
+                ):
                     # An idle partition would never reach that position, so log an entry that changes nothing.
                     # `held` is set while a split closes the partition.
                     hosted.propose(encode_read({}))

@@ -125,8 +125,8 @@ class Children:
         for child in self.hosted(parent, seal):
             if not child.table_id:  # the catalog does not list it yet
                 child.learn(parent.table_id, {})
-                if parent.wanted_schema is not None:
-                    child.want_schema(parent.wanted_schema)
+                if parent.proposals.wanted_schema is not None:
+                    child.want_schema(parent.proposals.wanted_schema)
         if seal.founder(parent.replica.replica) is None:
             # This replica is no founder, so the registry must open any child that the catalog places on this node.
             self._registry.follow_again(seal.split.children)

@@ -170,7 +170,13 @@ class SplitCoordinator:
             if are_ready and not blocking_reason and self._clock.may_stamp():  # the seal stores the wall time
                 replica, wall_ms = hosted.replica, int(self._clock.wall() * 1000)
                 seal = SealCommand(
-                    split, hosted.keys, founders, replica.replica, hosted.next_position, replica.epoch, wall_ms
+                    split,
+                    hosted.keys,
+                    founders,
+                    replica.replica,
+                    hosted.proposals.next_position,
+                    replica.epoch,
+                    wall_ms,
                 )
                 await self._sealing.seal(hosted, seal)
                 return

@@ -44,7 +44,9 @@ class Sealing:
         """
         replica = hosted.replica
         assert hosted.owns_keys, "only a serving leader seals, and only once"
-        assert (command.position, command.epoch) == (hosted.next_position, replica.epoch), "a seal names its own entry"
+        assert (command.position, command.epoch) == (hosted.proposals.next_position, replica.epoch), (
+            "a seal names its own entry"
+        )
         assert command.founder(command.leader) is not None, "the children's first leader is among their founders"
         assert command.keys.can_cut(command.split.cut), "each child gets some of the keys"
         with hosted.splitting.holding_requests():

@@ -64,5 +64,5 @@ class Rewinding:
         if self._clock.trust() is not Trust.AGREED or not self.is_enabled():
             return False
         _log.warning("partition %d sets its clock back by %.0f s", hosted.partition_id, (clock_ms - wall_ms) / 1000)
-        hosted.propose(clock.rewind(wall_ms, hosted.next_position))
+        hosted.propose(clock.rewind(wall_ms, hosted.proposals.next_position))
         return True

@@ -182,11 +182,11 @@ def _expire(hosted: HostedReplica, keys: list[bytes], wall_ms: int) -> None:
     """Propose a delete for each of these items that is still expired and not locked. Raises CorruptItem."""
     try:
         for key in keys:
-            position = hosted.next_position
+            position = hosted.proposals.next_position
             decision = hosted.partition.expire(key, wall_ms, position)
             if decision is not None:
-                hosted.payloads.append(decision.payload)
+                hosted.proposals.payloads.append(decision.payload)
                 hosted.answers.expect(position)  # later replies may depend on this entry
                 hosted.meter.usage.items_expired += 1
     finally:
-        hosted.propose_gathered()
+        hosted.proposals.propose_gathered()

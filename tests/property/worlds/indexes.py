@@ -128,7 +128,7 @@ class Leader:
 
     def decide(self, request: storage_pb2.Request, answer: Callable[[], None]) -> None:
         """A request; the answer is given once what it rests on is applied."""
-        decision = self.partition.decide(request, 1_000, self.hosted.next_position)
+        decision = self.partition.decide(request, 1_000, self.hosted.proposals.next_position)
         if isinstance(decision, Propose):
             self.waiting.append((self.hosted.propose(decision.payload), answer))
         elif getattr(decision, "after", 0):
@@ -299,7 +299,7 @@ class World:
         self.splits -= 1
         last = max(self.topology.partitions)
         split = Split(self.dice.choice(cuts), last + 1, last + 2)
-        parent.apply(parent.hosted.propose(seal_entry(split, partition.keys, parent.hosted.next_position)))
+        parent.apply(parent.hosted.propose(seal_entry(split, partition.keys, parent.hosted.proposals.next_position)))
         self.topology = self.topology.with_split(partition.id, split)
         sealed = parent.history(parent.last_position).replay()
         for id_, keys in zip((split.left, split.right), partition.keys.cut(split.cut), strict=True):

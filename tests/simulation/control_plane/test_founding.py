@@ -67,7 +67,7 @@ def test_a_replica_that_opens_slowly_has_the_newest_description_of_its_table():
         )
         slow.executors[0].resume()
         assert await until(lambda: world.node(OTHERS[0]).hosted_all(), 20, step=0.001)
-        assert [each.wanted_schema.status for each in world.node(OTHERS[0]).hosted_all()] == ["ACTIVE"]
+        assert [each.proposals.wanted_schema.status for each in world.node(OTHERS[0]).hosted_all()] == ["ACTIVE"]
 
     assert run_founding(1, story) == []
 

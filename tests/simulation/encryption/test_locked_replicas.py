@@ -93,7 +93,7 @@ def test_the_first_keys_arrive_between_a_seal_and_its_children():
 
     async def story(made):
         async def late(children, parent, seal):
-            await until(lambda: parent.wanted_schema.encryption is not None, 20.0)
+            await until(lambda: parent.proposals.wanted_schema.encryption is not None, 20.0)
             await open_children(children, parent, seal)
 
         parent = await filled(made)

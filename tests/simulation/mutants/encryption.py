@@ -17,9 +17,9 @@ from trizone.cluster.wire import storage_pb2
 from trizone.dynamo import codec
 from trizone.storagenode.core.store_errors import StoreBroken
 from trizone.storagenode.log.segments import Segments
-from trizone.storagenode.replicas import hosted as hosting
-from trizone.storagenode.replicas.hosted import HostedReplica
+from trizone.storagenode.replicas import proposals as proposing
 from trizone.storagenode.replicas.node_keys import NodeKeys
+from trizone.storagenode.replicas.proposals import Proposals
 from trizone.storagenode.replicas.states import FORBIDDEN_BY, ReplicaState, StorePurpose
 from trizone.storagenode.serving.dispatch import Dispatcher
 from trizone.storagenode.snapshots import trimmer
@@ -63,18 +63,19 @@ def repeated_nonce():
 @MUTANTS.register(CHANGING, "is not under the last key")
 def key_used_before_it_is_committed():
     """A leader encrypts with the catalog's newest key, and writes to the log before the schema that names it."""
-    propose = HostedReplica._propose_schema
+    propose = Proposals.propose_schema
 
-    def early(hosted):
-        wanted, schema = hosted.wanted_schema, hosted.partition.schema
+    def early(proposals):
+        hosted = proposals._hosted
+        wanted, schema = proposals.wanted_schema, hosted.partition.schema
         if hosted.serving and wanted is not None and wanted.schema_version > schema.schema_version:
             hosted.partition.schema = wanted
-            hosted.payloads.append(encode_read({}))
-            hosted.propose_gathered()
+            proposals.payloads.append(encode_read({}))
+            proposals.propose_gathered()
             hosted.partition.schema = schema
-        propose(hosted)
+        propose(proposals)
 
-    with replaced(HostedReplica, "_propose_schema", early):
+    with replaced(Proposals, "propose_schema", early):
         yield
 
 
@@ -159,5 +160,5 @@ def plain_segments_are_reused():
 
 @MUTANTS.register(CALM, "is not encrypted")
 def plain_log_entries():
-    with replaced(hosting, "encrypt_payload", lambda payload, _: payload):
+    with replaced(proposing, "encrypt_payload", lambda payload, _: payload):
         yield

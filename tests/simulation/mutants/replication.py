@@ -33,6 +33,7 @@ from trizone.storagenode.replicas.flusher import Flusher
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.links import PeerLink
 from trizone.storagenode.replicas.peers import Peers, replica_on
+from trizone.storagenode.replicas.proposals import Proposals
 from trizone.storagenode.serving.dispatch import Dispatcher
 from trizone.storagenode.serving.writes import WriteHandler
 from trizone.storagenode.state.partition import Answer, Decision, PartitionMachine
@@ -108,15 +109,15 @@ def acknowledge_when_proposed() -> Iterator[None]:
     """The client hears that its write is done while it is under way."""
 
     def make(original: Any) -> Any:
-        def propose(self: HostedReplica) -> None:
-            for answers in self.answers._answers.values():
+        def propose(self: Proposals) -> None:
+            for answers in self._hosted.answers._answers.values():
                 for asker, reply in answers:
                     asker.write(reply)
             original(self)
 
         return propose
 
-    with wrapped(HostedReplica, "propose_gathered", make):
+    with wrapped(Proposals, "propose_gathered", make):
         yield
 
 

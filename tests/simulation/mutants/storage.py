@@ -170,7 +170,7 @@ def apply_reads_the_catalog() -> Iterator[None]:
 
     def make(apply: Any) -> Any:
         def applied(self: HostedReplica, entries: tuple[Entry, ...]) -> None:
-            wanted = self.wanted_schema
+            wanted = self.proposals.wanted_schema
             if wanted is not None:
                 newest = commands.encode_schema(encode_table(wanted))
                 entries = tuple(

@@ -118,7 +118,7 @@ async def test_a_damaged_change_row_is_reported_for_repair_and_not_skipped(loop,
     [({}, False), ({30: ACTIVE}, True), ({10: DROPPED, 30: ACTIVE}, True), ({10: SEALED, 30: ACTIVE}, False)],
 )
 async def test_a_child_starts_without_an_answer_only_if_its_parent_was_dropped(leader, known, starts):
-    leader.propose(seal_entry(Split(b"m" * 16, 30, 31), ALL_KEYS, leader.next_position))
+    leader.propose(seal_entry(Split(b"m" * 16, 30, 31), ALL_KEYS, leader.proposals.next_position))
     commit(leader)
     node = LoneNode(clock=ManualClock())
     child = node.leader(30, INDEXED, child_store(leader.store, 10, ALL_KEYS))

@@ -59,7 +59,7 @@ async def test_a_wrong_seal_is_not_proposed(change, text):
     hosted = node.leader()
     with pytest.raises(AssertionError, match=text):
         await Sealing(node.replicas, node.clock, node.elections.beat_soon).seal(hosted, replace(SEAL, **change))
-    assert (hosted.next_position, hosted.replica.epoch) == (SEAL.position, SEAL.epoch)
+    assert (hosted.proposals.next_position, hosted.replica.epoch) == (SEAL.position, SEAL.epoch)
 
 
 async def test_children_get_no_incomplete_copy():
