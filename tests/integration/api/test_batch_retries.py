@@ -5,7 +5,7 @@ import uuid
 import pytest
 
 from tests.integration.threaded_services import ThreadedServices
-from trizone.cluster.requests.executor import Executor
+from trizone.cluster.requests.node_lanes import NodeLanes
 from trizone.router import gateway
 from trizone.router.apis.dynamodb import batch_write_item
 from trizone.router.core.context import RequestContext
@@ -34,7 +34,7 @@ class RetriedBatch:
         with pytest.MonkeyPatch.context() as patch:
             patch.setattr(RequestContext, "_source", lambda _: self._table.encode())
             patch.setattr(gateway, "may_be_retry", lambda _: self._is_retry)
-            patch.setattr(Executor, "_enabled", lambda *_: multi_writes)
+            patch.setattr(NodeLanes, "_enabled", lambda *_: multi_writes)
             if cut:
                 patch.setattr(batch_write_item, "_grouped", lambda places, _: [places[:cut], places[cut:]])
             items = {self._table: requests[:members]}

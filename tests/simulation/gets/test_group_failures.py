@@ -45,7 +45,7 @@ def test_a_lone_get_is_sent_at_once_and_by_itself():
         began, answers = asyncio.get_running_loop().time(), shop.send(gets(shop)[:1])
         for _ in range(5):
             await asyncio.sleep(0)
-        assert sum(len(lane.unanswered) for lane in shop.router.executor._lanes.values()) == 1
+        assert sum(len(lane.unanswered) for lane in shop.router.executor._lanes.ordinary.values()) == 1
         assert asyncio.get_running_loop().time() == began
         assert (found(await answers), shop.router.gets.answered) == (items()[:1], 0)
 

@@ -55,7 +55,7 @@ LARGE_PUT = storage_pb2.Put(key=ZERO, item=bytes(300_000))
 def lane_taken(world, operation, **fields):
     """Submit a call, and return the kind of lane on which it waits."""
     world.executor.submit(Call(TABLE, ZERO, operation, **fields), world.results.append)
-    (lane,) = [lane for lane in world.executor._all_lanes() if lane.requests()]
+    (lane,) = [lane for lane in world.executor._lanes.all() if lane.requests()]
     return "bulk" if lane.is_bulk else "small"
 
 
@@ -124,5 +124,5 @@ async def test_both_lanes_leave_a_relay_that_is_given_up(make):
     world.put()
     await settle()
     world.executor.detours._relays[1] = world.catalog.topology.node(2)
-    world.executor._lanes[1].break_off()
-    assert not world.executor._all_lanes()
+    world.executor._lanes.ordinary[1].break_off()
+    assert not world.executor._lanes.all()

@@ -12,7 +12,7 @@ from trizone.cluster.wire import storage_pb2
 
 async def node_after_twenty_gets(make, level):
     world = make({"cpu": CpuUse}, n1=lambda _: None)
-    world.executor._enabled = lambda feature: feature <= level
+    world.executor._lanes._enabled = lambda feature: feature <= level
     for _ in range(20):
         world.executor.submit(Call(TABLE, ZERO, storage_pb2.Get(key=ZERO, consistent=True)), world.results.append)
         await settle()
@@ -33,8 +33,8 @@ async def test_requests_gather_until_the_node_shows_that_it_has_read_on(make, si
 
 async def test_large_requests_that_lack_their_own_lane_go_on_after_the_pong(make):
     world = make({"cpu": CpuUse}, n1=lambda _: None)
-    world.executor._enabled = lambda _: True
-    world.executor._bulk_retry_at[1] = world.clock.now + 10
+    world.executor._lanes._enabled = lambda _: True
+    world.executor._lanes._bulk_retry_at[1] = world.clock.now + 10
     for _ in range(10):
         world.executor.submit(Call(TABLE, ZERO, storage_pb2.Put(key=ZERO, item=bytes(200_000))), world.results.append)
     await settle()
