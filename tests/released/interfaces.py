@@ -8,7 +8,7 @@ from pathlib import Path
 stored = import_module("tests.released.81e4d903.check_stored")
 run_command = stored.base.run_command
 
-LAST_RELEASE = "edb68f94"
+LAST_RELEASE = "94c48c3d"
 RECORDED = {
     path.parent.name: json.loads(lzma.decompress(path.read_bytes()))
     for path in sorted(Path(__file__).parent.glob("*/interface.json.xz"))

@@ -52,6 +52,8 @@ def use(cluster: Cluster) -> dict[str, Any]:
     )
     cluster.command("partition", "split", "things")
     dynamodb.create_backup(TableName="things", BackupName="first")
+    cluster.command("cluster", "upgrade", "hold")
+    cluster.command("cluster", "backup", "--keep", "1", "--max-age", "1s")
     cluster.command("fault", "add", "slow", "--delay", "1", "--operation", "DeleteItem", "--table", "things")
     for kind in ("throttle", "conflict"):
         cluster.command("fault", "add", kind, "--table", "things", "--next", "1")
@@ -100,6 +102,8 @@ def reader(cluster: Cluster, answers: dict[str, Any]) -> Callable[[str, str, Any
 
     def read(section: str, name: str, expected: Any) -> Any:
         match section:
+            case "JSON" if name == "audit values":
+                return members([ask("audit records of support-bundle")])
             case "JSON":
                 return members([ask(name.removeprefix("trizone ").removesuffix(" --json"))])
             case "metrics":
@@ -122,6 +126,12 @@ def answer(cluster: Cluster, name: str) -> Any:
         return json.loads(sent(cluster, "lambda", name[4:].replace("UUID", shown(cluster, "trigger list")[0]["UUID"])))
     if name == "regions compare":  # it exits with 1, because one region lacks the table
         return json.loads(run_command(*name.split(), "things", "--json", "--data", cluster.folder / "data").stdout)
+    if name.startswith(("status --check", "node can-stop")):  # their exit codes are verdicts
+        return json.loads(run_command(*name.split(), "--json", "--data", cluster.data(HOME)).stdout)
+    if name == "scheduled_backup of status":
+        return shown(cluster, "status").get("scheduled_backup")
+    if name == "certs list":
+        return _certificates(cluster)
     if name == "requests --recent":
         return _failed_request(cluster)
     if name == "audit records of support-bundle":
@@ -136,6 +146,13 @@ def _failed_request(cluster: Cluster) -> Any:
     with suppress(ClientError):
         cluster.client(HOME).delete_table(TableName="missing")
     return json.loads(cluster.command("requests", "--recent", "--json", "--table", "missing").splitlines()[-1])
+
+
+def _certificates(cluster: Cluster) -> Any:
+    folder = ("--directory", cluster.folder / "certs")
+    run_command("certs", "init", "--cluster-id", "test", *folder)
+    run_command("certs", "issue", "https", "--host", "db.example.com", *folder)
+    return json.loads(run_command("certs", "list", "--json", *folder).stdout)
 
 
 def _audit_records(cluster: Cluster) -> list[Any]:

@@ -10,6 +10,7 @@ import json
 import re
 import sys
 import tempfile
+import tomllib
 from collections.abc import Iterator
 from contextlib import chdir, redirect_stdout, suppress
 from importlib import import_module
@@ -18,6 +19,7 @@ from pathlib import Path
 from typing import Any, Literal, get_args, get_origin, get_type_hints
 
 import pytest
+import yaml
 
 import trizone
 from tests.released.checks import ROOT
@@ -239,7 +241,19 @@ def files(checkout: Path) -> dict[str, Any]:
         "make targets": re.findall(r"^([a-z][\w-]*):", makefile, re.MULTILINE),
         "make variables": [*named, "READY_FOR_CONSOLE", "READY_FOR_UP"],  # 288832b recorded these internal ones
         "deploy": deploy,
+        "chart values": yaml.safe_load((checkout / "deploy/helm/trizone/values.yaml").read_text()),
     }
+
+
+def generated_servers() -> dict[str, Any]:
+    """The files that `cluster generate` writes, with the content of those that hold settings."""
+    with tempfile.TemporaryDirectory(prefix="released-") as name:
+        root = Path(name, "servers")
+        run_command("cluster", "generate", ROOT / "tests/released/94c48c3d/project/servers.toml", "--directory", root)
+        return {
+            str(path.relative_to(root)): tomllib.loads(path.read_text()) if path.suffix == ".toml" else {}
+            for path in root.rglob("*")
+        }
 
 
 def variables(checkout: Path) -> dict[str, bool]:
@@ -278,6 +292,7 @@ def all_differences() -> Iterator[str]:
         "pytest options": pytest_options(),
         "alerts": re.findall(r"alert: (\w+)", (ROOT / "deploy/prometheus/trizone.rules.yml").read_text()),
         "environment": variables(ROOT),
+        "generated servers": generated_servers(),
         **files(ROOT),
     }
     for release, recorded in RECORDED.items():

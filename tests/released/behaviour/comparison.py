@@ -57,9 +57,7 @@ class LastRelease:
     def run_check(self, project, *words):
         """Check a project of the release with both versions, and then with the release's report as the baseline."""
         folder = shutil.copytree(self.files / project, self._folder / "project", dirs_exist_ok=True)
-        # The check of release 0.5.0 can crash in the garbage collector of Python 3.11.2 and earlier.
-        (folder / "no_collector.py").write_text("import gc\ngc.disable()\n")
-        old = check(folder, "-p", "no_collector", *words, project=None, source=self._source)
+        old = check(folder, *words, project=None, source=self._source)
         assert old.report.get("findings"), old.output
         (folder / "report.json").rename(folder / "baseline.json")
         new = check(folder, *words, project=None, source=self._product)
