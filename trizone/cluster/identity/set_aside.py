@@ -32,6 +32,14 @@ def set_aside(disk: Disk, directory: str) -> str:
     return folder
 
 
+def times_set_aside(disk: Disk, directory: str) -> int:
+    """Return how many such subfolders a directory has; 0 if it cannot be read."""
+    try:
+        return sum(name.startswith(PREFIX) and name != _UNFINISHED for name in disk.list(directory))
+    except OSError:
+        return 0
+
+
 def finish_setting_aside(disk: Disk, directory: str) -> None:
     """Finish an interrupted `set_aside`, if there is one. Call it before anything reads the directory."""
     if disk.exists(f"{directory}/{_UNFINISHED}"):

@@ -24,8 +24,10 @@ from dataclasses import replace
 from datetime import UTC, datetime
 
 from trizone.cluster.configuration import GATE_VARIABLE, PREFIX
+from trizone.cluster.identity.set_aside import times_set_aside
 from trizone.cluster.ids import cluster_id, zones_of
 from trizone.cluster.runtime.image import PLAIN, START_VARIABLE
+from trizone.cluster.runtime.local_disk import LocalDisk
 from trizone.cluster.runtime.random_source import SystemRandom
 from trizone.cluster.runtime.tasks import Tasks
 from trizone.cluster.system.kernel import usable_cores
@@ -302,6 +304,7 @@ class Launcher:
         if self._gate and member.record.role == "router":
             inherit.append(self._gate.descriptor)
             environment[GATE_VARIABLE] = str(self._gate.descriptor)
+        data = getattr(member.settings, "data", "")
         command = Command(
             member.name,
             [sys.executable, "-P", "-m", "trizone", member.record.role, "--config", str(settings)],
@@ -309,6 +312,7 @@ class Launcher:
             inherit=tuple(inherit),
             environment=environment,
             spare=member.record.role == "storagenode",
+            times_set_aside=lambda: times_set_aside(LocalDisk(), data) if data else 0,
         )
         return Child(command, self._report, lambda: self._on_child_changed(member))
 

@@ -51,7 +51,10 @@ class RestartDelay:
 
 @dataclass(frozen=True)
 class Command:
-    """A child's command line, output file and inherited descriptors. `spare`: the cluster works without it."""
+    """A child's command line, output file and inherited descriptors. `spare`: the cluster works without it.
+
+    `times_set_aside` counts how often it has set its data aside, after which its next start joins as a new process.
+    """
 
     name: str
     arguments: Sequence[str]
@@ -59,6 +62,7 @@ class Command:
     inherit: tuple[int, ...] = ()
     environment: Mapping[str, str] = field(default_factory=dict)
     spare: bool = False
+    times_set_aside: Callable[[], int] = lambda: 0
 
 
 def how_it_ended(code: int) -> str:
@@ -123,14 +127,18 @@ class Child:
         while await self._may_run.wait() and not self._stopping.is_set():
             started = time.monotonic()
             self._killed_on_purpose = False
+            times_set_aside = self.command.times_set_aside()
             try:
                 code = await self._run_once()
             except OSError as error:  # no room for the log, or for another process
                 self._say(f"{self.command.name} cannot be started: {error.strerror}.")
                 code = CANNOT_BE_STARTED
-            starts += 1
             if self._stopping.is_set():
                 return
+            if code == BAD_SETTINGS and self.command.times_set_aside() > times_set_aside:
+                self._say(f"{self.command.name}: {self._failure_reason()} It starts again now.")
+                continue
+            starts += 1
             if self._killed_on_purpose:
                 self._say(f"{self.command.name} was killed by a fault; it starts again when the fault ends.")
                 continue

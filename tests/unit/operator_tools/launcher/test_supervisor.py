@@ -7,11 +7,14 @@ import os
 import signal
 import subprocess
 import sys
+from functools import partial
 from pathlib import Path
 
 import pytest
 
 from tests.support.waiting import eventually_async
+from trizone.cluster.identity.set_aside import times_set_aside
+from trizone.cluster.runtime.local_disk import LocalDisk
 from trizone.operator_tools.launcher import supervisor
 from trizone.operator_tools.launcher.supervisor import STEADY_S, Child, Command, RestartDelay, how_it_ended, last_line
 
@@ -62,7 +65,8 @@ class Watched:
         self.pids: list[int] = []
         self.log = folder / "child.log"
         self._news = asyncio.Event()
-        command = Command("child", [sys.executable, "-c", program], self.log, spare=spare)
+        set_aside = partial(times_set_aside, LocalDisk(), str(folder))
+        command = Command("child", [sys.executable, "-c", program], self.log, spare=spare, times_set_aside=set_aside)
         self.child = Child(command, self.said.append, self._changed)
         self.task = asyncio.create_task(self.child.run())
 
@@ -132,6 +136,22 @@ async def test_a_spare_child_that_cannot_use_its_data_is_left_out_until_it_can(
     await watched.task
     assert watched.child.failure is None
     assert len(watched.said) == 1
+
+
+@pytest.mark.parametrize("spare", [True, False])
+async def test_a_child_that_has_set_its_data_aside_starts_again_at_once(tmp_path: Path, spare: bool) -> None:
+    folder = str(tmp_path / "set-aside-1")
+    program = (
+        f"import os, sys, time\nif not os.path.exists({folder!r}):\n"
+        f"    os.mkdir({folder!r}); print('It is lost.'); sys.exit(2)\nprint('up', flush=True)\ntime.sleep(60)"
+    )
+    watched = Watched(tmp_path, program, spare=spare)
+    await eventually_async(lambda: watched.said or watched.task.done())
+    assert (watched.child.unfit, watched.child.failure) == ("", None)
+    assert watched.said == ["child: It is lost. It starts again now."]
+    await watched.up()
+    await watched.child.stop(10)
+    await watched.task
 
 
 async def test_a_crash_loop_says_where_to_look(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
