@@ -12,6 +12,7 @@ from textwrap import dedent
 import pytest
 
 from tests.support.doc_commands import blocks, page
+from tests.support.launching import isolated
 from trizone.cli.cluster_generate import generate
 from trizone.cluster.configuration import read_settings
 from trizone.cluster.security.https import HttpsContext
@@ -65,6 +66,18 @@ def test_the_processes_of_a_large_server_fit_together():
     for path in (*(each.tls_key for each in processes), router.https_key, router.key_file, router.credentials_file):
         assert f"hosts/a1.example.com{path}" in files
     assert b"a1.example.com:8001 port 7701" in files["haproxy/haproxy.cfg"]
+
+
+@pytest.mark.parametrize("is_generated", [True, False])
+def test_haproxy_starts_although_names_do_not_resolve(tmp_path, is_generated):
+    if not shutil.which("haproxy"):
+        pytest.skip("haproxy is not on the PATH (Debian: haproxy)")
+    (by_hand,) = blocks(page("docs/running/by-hand.md"), "haproxy")
+    settings = generated(SMALL)["haproxy/haproxy.cfg"].decode() if is_generated else dedent(by_hand)
+    (tmp_path / "haproxy.cfg").write_text(settings)
+    checked = isolated("haproxy -c -f haproxy.cfg", tmp_path)  # its network has no name server
+    assert checked.returncode == 0, checked.stderr
+    assert checked.stderr.count("could not resolve") == 3
 
 
 def test_no_key_is_on_two_servers_and_none_has_the_authoritys():

@@ -8,7 +8,10 @@ from trizone.operator_tools.servers.settings_files import HEADER
 
 
 def haproxy_settings(layout: ServerLayout, port: int, timer_scale: float) -> str:
-    """Return settings that pass HTTPS through, and close the connections of a router that fails its health check."""
+    """Return settings that pass HTTPS through, and close the connections of a router that fails its health check.
+
+    A server whose name does not resolve stays out until the next reload, instead of keeping haproxy from starting.
+    """
     servers = "".join(f"    server {each.name} {each.address} port {each.metrics_port}\n" for each in layout.of(ROUTER))
     return f"""{HEADER}global
     user haproxy
@@ -23,7 +26,7 @@ listen trizone
     timeout server 310s
     option redispatch 1
     option httpchk GET /readyz?connected
-    default-server check inter 1s fall 2 rise 1 on-marked-down shutdown-sessions
+    default-server check inter 1s fall 2 rise 1 on-marked-down shutdown-sessions init-addr last,libc,none
 {servers}"""
 
 
