@@ -67,7 +67,7 @@ def open_log(
             _log.error("the process crashed again and again: its stores are thrown away and rebuilt from the log")
         stores.clear_staged()
         stop_files.discard_untrusted(stop, stores)
-        retire_crashing_stores(disk, data, stores)
+        retire_crashing_stores(disk, data, stores, stop)
         stop_files.forget_clean(disk, data)
 
     log, recovered = NodeLog.open(

@@ -4,8 +4,9 @@ Each store is an LMDB *environment* that commits without syncing. It survives a 
 of the page cache. It must then return to its last synced state, its *checkpoint*, or be rebuilt.
 
 `boot` holds the id of the boot in which the node last ran. `clean` means that everything was synced after the last
-write. `starts` counts consecutive runs that ended early, because LMDB may abort the process on a damaged page. Each run
-follows this order:
+write. `starts` counts consecutive runs that ended early, because LMDB may abort the process on a damaged page. `crash`
+stays empty if the last run was ended from outside, as for its memory or a forbidden system call, which says nothing
+against the stores. Each run follows this order:
 
 1. `last_stop`, then read the log. If that is complete and the stop is not `trusted`, roll every environment back to
    its checkpoint, or discard it.
@@ -30,10 +31,12 @@ _MOUNT: Final = "mount"
 """Holds the id of the mount. A volume that was detached has lost its page cache, although the machine kept running."""
 _CLEAN: Final = "clean"
 _STARTS: Final = "starts"
+CRASH_FILE: Final = "crash"
+"""Holds the tracebacks of the last run's own failure (`integrity/crash_file.py`)."""
 STEADY_SECONDS: Final = 5.0
 """A run that lasts this long counts as a successful start."""
 UNSTEADY_MAX: Final = 3
-"""After this many failed starts in a row, the stores are no longer trusted."""
+"""After this many failed starts in a row, the stores are checked, or no longer trusted."""
 
 
 class LastStop(Enum):
@@ -44,11 +47,12 @@ class LastStop(Enum):
     PROCESS_CRASHED = "process crashed"
     MACHINE_CRASHED = "machine crashed"
     KEEPS_CRASHING = "process crashed again and again"
+    KEEPS_BEING_KILLED = "process was killed again and again"
 
     @property
     def trusted(self) -> bool:
         """Whether the environments are intact and safe to open."""
-        return self in (LastStop.CLEAN, LastStop.PROCESS_CRASHED)
+        return self in (LastStop.CLEAN, LastStop.PROCESS_CRASHED, LastStop.KEEPS_BEING_KILLED)
 
 
 def last_stop(disk: Disk, directory: str) -> LastStop:
@@ -62,7 +66,15 @@ def last_stop(disk: Disk, directory: str) -> LastStop:
         return LastStop.MACHINE_CRASHED
     if read_file(disk, f"{directory}/{_MOUNT}") not in (None, disk.mount_id(directory).encode()):
         return LastStop.MACHINE_CRASHED
-    return LastStop.PROCESS_CRASHED if _unsteady(disk, directory) < UNSTEADY_MAX else LastStop.KEEPS_CRASHING
+    if not keeps_ending_early(disk, directory):
+        return LastStop.PROCESS_CRASHED
+    was_killed = read_file(disk, f"{directory}/{CRASH_FILE}") == b""
+    return LastStop.KEEPS_BEING_KILLED if was_killed else LastStop.KEEPS_CRASHING
+
+
+def keeps_ending_early(disk: Disk, directory: str) -> bool:
+    """Return whether `UNSTEADY_MAX` starts in a row, including a current one, have not become steady."""
+    return _unsteady(disk, directory) >= UNSTEADY_MAX
 
 
 def count_start(disk: Disk, directory: str, stop: LastStop) -> None:

@@ -18,6 +18,7 @@ from trizone.storagenode.storage.integrity.crash_file import retire_crashing_sto
 from trizone.storagenode.storage.integrity.verification import Verification
 from trizone.storagenode.storage.lmdb_store import LmdbStore
 from trizone.storagenode.storage.lmdb_stores import LmdbStores
+from trizone.storagenode.storage.stop_files import LastStop
 
 
 def filled(store):
@@ -150,8 +151,18 @@ def test_a_crash_costs_only_the_damaged_store(tmp_path, monkeypatch, is_unreadab
         damage(min((tmp_path / "partitions").iterdir()), point_to_a_later_leaf)
     for tracebacks, left in (("", [(1, 1), (2, 2)]), ("Fatal Python error: Aborted", [(2, 2)])):
         (tmp_path / "crash").write_text(tracebacks)
-        retire_crashing_stores(UnsyncedDisk(), str(tmp_path), stores)
+        retire_crashing_stores(UnsyncedDisk(), str(tmp_path), stores, LastStop.PROCESS_CRASHED)
         assert (stores.existing(), (tmp_path / "crash").read_text()) == (left, "")
+
+
+def test_repeated_kills_cost_only_the_damaged_store(tmp_path):
+    stores = LmdbStores(UnsyncedDisk(), f"{tmp_path}/partitions", f"{tmp_path}/trash", lambda: 0.0)
+    for partition in (1, 2):
+        filled(stores.open(partition, partition)).thing.close()
+    damage(min((tmp_path / "partitions").iterdir()), point_to_a_later_leaf)
+    (tmp_path / "crash").touch()
+    retire_crashing_stores(UnsyncedDisk(), str(tmp_path), stores, LastStop.KEEPS_BEING_KILLED)
+    assert stores.existing() == [(2, 2)]
 
 
 @pytest.mark.parametrize("change", WRONG_TRANSACTIONS)

@@ -10,6 +10,8 @@ import pytest
 
 from tests.support.simulated.disk import SimulatedDisk
 from tests.support.simulated.stores import MemoryStores
+from trizone.cluster.runtime.local_disk import UnsyncedDisk
+from trizone.storagenode.storage.integrity.crash_file import record_failure
 from trizone.storagenode.storage.stop_files import (
     UNSTEADY_MAX,
     LastStop,
@@ -96,6 +98,7 @@ def test_a_power_cut_during_a_start_is_no_reason_to_trust(
         (LastStop.MACHINE_CRASHED, []),
         (LastStop.NEVER_RAN, []),
         (LastStop.KEEPS_CRASHING, []),
+        (LastStop.KEEPS_BEING_KILLED, [(1, 1)]),
     ],
 )
 def test_only_trusted_environments_are_kept(stop: LastStop, kept: list[tuple[int, int]]) -> None:
@@ -119,6 +122,20 @@ def test_a_process_that_keeps_crashing_trusts_its_stores_no_more(disk: Simulated
         disk.kill()
     again = [LastStop.PROCESS_CRASHED] * (UNSTEADY_MAX - 1) + [LastStop.KEEPS_CRASHING]
     assert stops == [LastStop.NEVER_RAN, *again, *again, LastStop.PROCESS_CRASHED]
+
+
+@pytest.mark.parametrize(("fails", "stop"), [(False, LastStop.KEEPS_BEING_KILLED), (True, LastStop.KEEPS_CRASHING)])
+def test_only_a_failure_of_its_own_speaks_against_the_stores(tmp_path, fails, stop):
+    disk, folder = UnsyncedDisk(), str(tmp_path)
+    record_running(disk, folder)
+    (tmp_path / "crash").touch()
+    for _ in range(UNSTEADY_MAX):
+        assert last_stop(disk, folder) is LastStop.PROCESS_CRASHED
+        assert not (tmp_path / "crash").read_text(), "an error alone needs no check of all pages"
+        count_start(disk, folder, LastStop.PROCESS_CRASHED)
+        if fails:
+            record_failure(disk, folder, ValueError("a bad row"))
+    assert last_stop(disk, folder) is stop
 
 
 def test_a_life_that_lasted_and_a_clean_stop_are_no_part_of_that(disk: SimulatedDisk) -> None:
