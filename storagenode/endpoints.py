@@ -41,7 +41,10 @@ class Endpoints:
         time_keeper: TimeKeeper,
         transport: CheckedTransport,
         expiring_certificates: Callable[[], list[common_pb2.ExpiringCertificate]],
+        *,
+        needs_mincore: bool,
     ) -> None:
+        self._needs_mincore = needs_mincore
         self._transport = transport
         self._expiring_certificates = expiring_certificates
         self.relay = Relay(parts)
@@ -80,6 +83,7 @@ class Endpoints:
         report.broken_links.extend(self.broken_links())
         report.refusals.extend(self._transport.refusals.shown())
         report.expiring_certificates.extend(self._expiring_certificates())
+        report.needs_mincore = self._needs_mincore
         if self._transport.leader.is_current:
             report.leader_run = self._transport.leader.run
         return report.SerializeToString()

@@ -545,6 +545,7 @@ class StorageNode:
             self.time_keeper,
             self.transport,
             self._seams.expiring_certificates,
+            needs_mincore=self._seams.needs_mincore,
         )
         self._loops.append(self.monitor.run)
 

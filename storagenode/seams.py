@@ -63,3 +63,5 @@ class Seams:
     """Returns the CPU time of the process, which tells a busy node from one that is kept from running."""
     expiring_certificates: Callable[[], list[ExpiringCertificate]] = list
     """Returns the certificates of the process whose renewal is due."""
+    needs_mincore: bool = False
+    """Whether a filter of system calls keeps the process from fetching pages."""

@@ -52,6 +52,7 @@ _OPTIONAL_JSON_FIELDS = (
     "encryption",
     "sealed_partitions",
     "moves",
+    "no_prefetch",
 )
 """The fields of `Status` that the JSON output omits when they are empty."""
 
@@ -92,6 +93,8 @@ def show(status: Status, *, as_json: bool, details: bool = False, names_options:
             print("\n--details shows every partition and replica, --table NAME those of one table.")
     for warning in general_warnings(status):
         print("\n" + "\n  ".join(map(printable, warning)))
+    if status.no_prefetch:
+        print("\n" + "\n  ".join(map(printable, status.no_prefetch.lines())))
     if status.upgrade_held:
         print("\nUpgrades are held; see trizone cluster upgrade.")
     if status.moves:

@@ -5,17 +5,21 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from contextlib import suppress
 
-from trizone.cluster.system.page_cache import SEES_PAGE_CACHE, CachedFile
+from trizone.cluster.system.page_cache import CachedFile
 from trizone.storagenode.storage.checkpoints.pages import META_PAGES
 from trizone.storagenode.storage.paging.lookups import EvictablePages, Extent, RowLookup
 from trizone.storagenode.storage.paging.tree import TreeSearch, TreeShape
 
 
 class FilePages(EvictablePages):
-    """Keeps a descriptor of its own while it is being checked, so that threads read without a transaction."""
+    """Keeps a descriptor of its own while it is being checked, so that threads read without a transaction.
 
-    def __init__(self, path: str, page_bytes: int, transaction: int) -> None:
+    Without a `file_class`, the system does not show the file's pages, and none is ever missing.
+    """
+
+    def __init__(self, path: str, page_bytes: int, transaction: int, file_class: type[CachedFile] | None) -> None:
         super().__init__()
+        self._file_class = file_class
         self.transaction = transaction
         """The id of the store's last transaction."""
         self._path = path
@@ -26,7 +30,7 @@ class FilePages(EvictablePages):
 
     def suspect(self) -> None:
         """Have the next few lookups checked, if the system can tell."""
-        if SEES_PAGE_CACHE and self._path:
+        if self._file_class and self._path:
             super().suspect()
             self._shape = None  # the meta pages and branches may have been evicted since
 
@@ -40,8 +44,13 @@ class FilePages(EvictablePages):
         self.count_checks(len(lookups), has_missed=bool(pages))
         return pages, left
 
+    def _opened(self) -> CachedFile:
+        if self._file_class is None:
+            raise OSError("the system does not show the file's pages")
+        return self._file or self._file_class(self._path, self._page_bytes)
+
     def _search(self, lookups: Sequence[RowLookup]) -> tuple[set[int], list[RowLookup]]:
-        file = self._file = self._file or CachedFile(self._path, self._page_bytes)
+        file = self._file = self._opened()
         if self._shape is None or self._shape[0] != self.transaction:
             meta = file.page(self.transaction % META_PAGES)
             if meta is None or file.absent((self.transaction + 1) % META_PAGES, 1):  # LMDB compares the two
@@ -55,7 +64,7 @@ class FilePages(EvictablePages):
     def read(self, extents: Sequence[Extent]) -> None:
         """Bring pages into memory. LMDB's own read meets any error again."""
         with suppress(OSError):
-            (self._file or CachedFile(self._path, self._page_bytes)).load(extents)
+            self._opened().load(extents)
 
     def rest(self) -> None:
         """Close the file until the next check."""

@@ -1,21 +1,31 @@
-"""Asks Linux which pages of a file are in memory, loads the others, and counts page faults."""
+"""Asks Linux which pages of a file are in memory, loads the others, and counts page faults.
+
+It asks with `mincore`. Where a filter of system calls forbids that, it uses reads that must not wait instead.
+"""
 
 from __future__ import annotations
 
 import ctypes
+import errno
 import mmap
 import os
 import resource
+from abc import ABC, abstractmethod
 from collections.abc import Sequence
 from typing import Final
+
+from trizone.cluster.system.call_filter import allows_mincore
 
 # These calls keep the interpreter's lock. None waits for the disk, and getting the lock back could take milliseconds.
 _libc: Final = ctypes.PyDLL(None, use_errno=True)
 _PROT_NONE: Final = 0
 _MAP_FAILED: Final = ctypes.c_void_p(-1).value
+_RWF_NOWAIT: Final = 8
+_IoVector: Final = ctypes.c_size_t * 2
+"""A buffer's address and size."""
 
 SEES_PAGE_CACHE: Final = hasattr(os, "posix_fadvise") and hasattr(_libc, "mincore")
-"""Whether `CachedFile` works on this system. macOS cannot be asked to load pages."""
+"""Whether this system has the calls for a `CachedFile`. macOS cannot be asked to load pages."""
 
 if SEES_PAGE_CACHE:
     _libc.mmap.restype = ctypes.c_void_p
@@ -35,15 +45,13 @@ def thread_page_faults() -> int:
     return resource.getrusage(getattr(resource, "RUSAGE_THREAD", resource.RUSAGE_SELF)).ru_majflt
 
 
-class CachedFile:
+class CachedFile(ABC):
     """A file, seen as pages of `page_bytes`. It is closed with its last reference. All methods raise OSError.
 
-    `mincore` needs a memory map, but nothing is read through that. So a file that is cut short causes no signal.
     Only `load` may run in other threads.
     """
 
     _descriptor = -1
-    _address = _mapped_bytes = 0
 
     def __init__(self, path: str, page_bytes: int) -> None:
         self.page_bytes = page_bytes
@@ -52,9 +60,40 @@ class CachedFile:
         os.posix_fadvise(self._descriptor, 0, 0, os.POSIX_FADV_RANDOM)
 
     def __del__(self) -> None:
-        self._unmap()
         if self._descriptor >= 0:
             os.close(self._descriptor)
+
+    @abstractmethod
+    def page(self, number: int) -> bytes | None:
+        """Return a page, or None if it is not in memory."""
+
+    @abstractmethod
+    def absent(self, first: int, count: int) -> list[int]:
+        """Return those of some consecutive pages that may not be in memory."""
+
+    def load(self, extents: Sequence[range]) -> None:
+        """Read runs of pages, all at once, and wait for them."""
+        size = self.page_bytes
+        for extent in extents[:-1]:
+            os.posix_fadvise(self._descriptor, extent.start * size, len(extent) * size, os.POSIX_FADV_WILLNEED)
+        for extent in reversed(extents):
+            # Once the last has come, most others have too. Asking is cheaper than passing the interpreter's lock on.
+            if len(extent) > 1 or not self._has_come(extent.start * size):
+                os.pread(self._descriptor, len(extent) * size, extent.start * size)
+
+    @abstractmethod
+    def _has_come(self, offset: int) -> bool:
+        """Return whether the page at this offset is known to be in memory. Any thread may call it."""
+
+
+class MincoreFile(CachedFile):
+    """Asks `mincore`. That needs a memory map, but nothing is read through it: a shortened file causes no signal."""
+
+    _address = _mapped_bytes = 0
+
+    def __del__(self) -> None:
+        self._unmap()
+        super().__del__()
 
     def page(self, number: int) -> bytes | None:
         """Return a page, or None if it is not in memory."""
@@ -68,18 +107,10 @@ class CachedFile:
         """Return those of some consecutive pages that are not in memory."""
         return [number for number in range(first, first + count) if not self._has(number * self.page_bytes)]
 
-    def load(self, extents: Sequence[range]) -> None:
-        """Read runs of pages, all at once, and wait for them."""
-        size = self.page_bytes
-        for extent in extents[:-1]:
-            os.posix_fadvise(self._descriptor, extent.start * size, len(extent) * size, os.POSIX_FADV_WILLNEED)
+    def _has_come(self, offset: int) -> bool:
         flag = ctypes.create_string_buffer(1)
-        for extent in reversed(extents):
-            # Once the last has come, most others have too. Asking is cheaper than passing the interpreter's lock on.
-            at = extent.start * size
-            is_known = len(extent) == 1 and at < self._mapped_bytes and not _libc.mincore(self._address + at, 1, flag)
-            if not (is_known and flag.raw[0] & 1):
-                os.pread(self._descriptor, len(extent) * size, extent.start * size)
+        is_known = offset < self._mapped_bytes and not _libc.mincore(self._address + offset, 1, flag)
+        return is_known and bool(flag.raw[0] & 1)
 
     def _has(self, offset: int) -> bool:
         if offset >= self._mapped_bytes:
@@ -99,3 +130,56 @@ class CachedFile:
         if self._mapped_bytes:
             _libc.munmap(self._address, self._mapped_bytes)
             self._mapped_bytes = 0
+
+
+class NoWaitFile(CachedFile):
+    """Asks by reads that end at the first missing page. Most kernels then begin to read it, without waiting."""
+
+    def page(self, number: int) -> bytes | None:
+        """Return a page, or None if it is not in memory."""
+        is_whole = _read_cached(self._descriptor, self._buffer, number * self.page_bytes) == self.page_bytes
+        return self._buffer.raw if is_whole else None
+
+    def absent(self, first: int, count: int) -> list[int]:
+        """Return some consecutive pages from the first one on that is not in memory."""
+        buffer = ctypes.create_string_buffer(count * self.page_bytes)
+        cached = _read_cached(self._descriptor, buffer, first * self.page_bytes) // self.page_bytes
+        return list(range(first + cached, first + count))
+
+    def _has_come(self, offset: int) -> bool:
+        return bool(_read_cached(self._descriptor, ctypes.create_string_buffer(1), offset))
+
+
+def _read_cached(descriptor: int, buffer: ctypes.Array[ctypes.c_char], offset: int) -> int:
+    """Fill a buffer as far as the file is in memory, and return the number of bytes. Raises OSError."""
+    vector = _IoVector(ctypes.addressof(buffer), len(buffer))
+    size: int = _libc.preadv2(descriptor, vector, 1, ctypes.c_int64(offset), _RWF_NOWAIT)
+    if size < 0 and (number := ctypes.get_errno()) != errno.EAGAIN:
+        raise OSError(number, "preadv2 has failed")
+    return max(size, 0)
+
+
+def cached_file_class(folder: str) -> type[CachedFile] | None:
+    """Return the class that works for the files in a folder, or None if their pages cannot be seen. It may block."""
+    if not SEES_PAGE_CACHE:
+        return None
+    if allows_mincore():
+        return MincoreFile
+    return NoWaitFile if _reads_without_waiting(folder) else None
+
+
+def needs_mincore(folder: str) -> bool:
+    """Return whether only a filter of system calls keeps the pages of a folder's files from being seen."""
+    return SEES_PAGE_CACHE and cached_file_class(folder) is None
+
+
+def _reads_without_waiting(folder: str) -> bool:
+    """Return whether a folder's file system has such reads, as ext4, XFS and btrfs do, but not overlayfs."""
+    if not hasattr(_libc, "preadv2"):
+        return False
+    try:
+        with open(os.open(folder, os.O_TMPFILE | os.O_RDWR | os.O_CLOEXEC), "rb", buffering=0) as file:
+            _read_cached(file.fileno(), ctypes.create_string_buffer(1), 0)
+    except OSError as error:
+        return error.errno not in (errno.EOPNOTSUPP, errno.ENOSYS, errno.EPERM)  # a full disk says nothing about it
+    return True

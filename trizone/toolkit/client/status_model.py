@@ -33,6 +33,7 @@ from trizone.toolkit.client.clock_status import ClockProblem, clock_problems
 from trizone.toolkit.client.link_status import TroubledLink, links_in_trouble
 from trizone.toolkit.client.move_status import MoveStatus, moves_of
 from trizone.toolkit.client.node_warnings import node_warnings, router_warnings
+from trizone.toolkit.client.paging_status import NoPrefetch, no_prefetch
 from trizone.toolkit.client.recovery_status import RecoveryStatus, describe_recovery, recovery_status
 from trizone.toolkit.client.sickness_status import (
     REFUSED_REMEDY,
@@ -220,6 +221,7 @@ class Status:
     recovery: RecoveryStatus | None = None
     shortages: tuple[NodeShortage, ...] = ()
     moves: tuple[MoveStatus, ...] = ()
+    no_prefetch: NoPrefetch | None = None
 
 
 def status_of(endpoint: str, survey: Survey, launched: Sequence[ProcessRecord] = ()) -> Status:
@@ -283,6 +285,7 @@ def status_of(endpoint: str, survey: Survey, launched: Sequence[ProcessRecord] =
         shortages=shortages(reports.values()),
         slow_nodes=slow_nodes(reports.values()),
         moves=tuple(_moves(catalog, reports, (*active, *sealed))),
+        no_prefetch=no_prefetch(reports.values()),
     )
 
 

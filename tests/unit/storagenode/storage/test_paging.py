@@ -12,7 +12,8 @@ import pytest
 
 from trizone.cluster.blocks.rows import encode_rows
 from trizone.cluster.key_range import ALL_KEYS
-from trizone.cluster.system.page_cache import SEES_PAGE_CACHE, CachedFile
+from trizone.cluster.system import page_cache
+from trizone.cluster.system.page_cache import SEES_PAGE_CACHE, MincoreFile
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo import codec
 from trizone.dynamo.change import encode_change
@@ -22,7 +23,6 @@ from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.integrity.verification import Verification, expect_step
 from trizone.storagenode.storage.lmdb_store import LmdbStore
 from trizone.storagenode.storage.memory_store import MemoryStore
-from trizone.storagenode.storage.paging import file_pages
 from trizone.storagenode.storage.paging.lookups import CHECKS_AFTER_MISS, RowAccess, RowRange
 from trizone.storagenode.storage.paging.probe import RowProbe
 from trizone.storagenode.storage.paging.tree import TreeSearch, TreeShape
@@ -65,7 +65,7 @@ class ColdStore:
         self.store.pages.read([range(self.pages - 2, self.pages)])
 
     def absent(self):
-        return set(CachedFile(self.path, PAGE_BYTES).absent(0, self.pages))
+        return set(MincoreFile(self.path, PAGE_BYTES).absent(0, self.pages))
 
     def fetch(self, forecast):
         self.store.pages.suspect()
@@ -94,6 +94,20 @@ def shared(tmp_path_factory):
 def cold(shared):
     shared.evict()
     return shared
+
+
+def test_without_mincore_the_same_pages_are_fetched(shared, monkeypatch):
+    monkeypatch.setattr(page_cache, "allows_mincore", lambda: False)
+    if page_cache.needs_mincore(shared.folder):
+        pytest.skip("reads cannot be kept from waiting on this file system")
+    shared.evict()
+    monkeypatch.delattr(MincoreFile, "page")
+    for key in KEYS[:40]:
+        shared.fetch(partial(RowProbe.expect_rows, kind=layout.ITEM, keys=[key]))
+        faults = page_cache.thread_page_faults()
+        assert shared.store.get(key) == item(key)
+        assert page_cache.thread_page_faults() == faults
+    assert len(shared.absent()) > shared.pages // 2
 
 
 @pytest.mark.parametrize("suffix", [b"", b"absent"])
@@ -177,9 +191,9 @@ def test_a_walk_reads_a_store_in_key_order_in_large_pieces(tmp_path):
 
 @pytest.mark.parametrize("evicted", [0, 1])
 def test_either_meta_page_is_fetched_again_after_its_eviction(cold, monkeypatch, evicted):
-    forecast, has = partial(RowProbe.expect_rows, kind=layout.ITEM, keys=KEYS[:1]), CachedFile._has
+    forecast, has = partial(RowProbe.expect_rows, kind=layout.ITEM, keys=KEYS[:1]), MincoreFile._has
     cold.fetch(forecast)
-    monkeypatch.setattr(CachedFile, "_has", lambda file, offset: offset != evicted * PAGE_BYTES and has(file, offset))
+    monkeypatch.setattr(MincoreFile, "_has", lambda file, offset: offset != evicted * PAGE_BYTES and has(file, offset))
     assert any(evicted in extent for extent in cold.fetch(forecast))
 
 
@@ -205,7 +219,7 @@ def test_a_failing_system_call_only_ends_the_fetch(cold, monkeypatch, failing):
     def fail(*_):
         raise OSError("refused")
 
-    monkeypatch.setattr(file_pages.CachedFile, failing, fail)
+    monkeypatch.setattr(MincoreFile, failing, fail)
     assert len(cold.fetch(partial(RowProbe.expect_rows, kind=layout.ITEM, keys=KEYS[:1]))) <= 2
     assert cold.store.get(KEYS[0]) == item(KEYS[0])
 
