@@ -244,7 +244,7 @@ class Gateway:
             handler.plan = self._faults.wrap(operation, handler, may_be_retry(received.headers))
         else:
             handler.plan = operation.spec.plan
-        self._run(handler.make_plan(), handler)
+        self.run(handler.make_plan(), handler)
 
     def _spawn(self, work: Coroutine[Any, Any, None]) -> None:
         task = asyncio.create_task(work)
@@ -281,7 +281,7 @@ class Gateway:
         handler.context.fixed_id, handler.context.is_rollback = fixed_id, is_rollback
         handler.result = asyncio.get_running_loop().create_future()
         try:
-            self._run(handler.make_plan(), handler)
+            self.run(handler.make_plan(), handler)
         except ApiError as error:
             handler.fail(error)
         return await handler.result
@@ -434,7 +434,7 @@ class Gateway:
                 context.tag = next(self._tags) % 0xFFFFFFFF + 1  # 32 bits, and never 0, which means no tag
         return context
 
-    def _run(self, plan: Plan, handler: RequestHandler) -> None:
+    def run(self, plan: Plan, handler: RequestHandler) -> None:
         """Start to execute a plan. The handler gets the outcome, at once or later."""
         if isinstance(plan, Single):
             handler.reply = plan.reply
@@ -470,7 +470,7 @@ class Gateway:
             handler.fail(error)
             return
         try:
-            self._run(handler.make_plan(), handler)
+            self.run(handler.make_plan(), handler)
         except ApiError as refused:
             handler.fail(refused)
         except Exception:

@@ -30,13 +30,14 @@ from trizone.cluster.timekeeping.waits import until_may_stamp
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import ApiError, in_doubt, internal
 from trizone.dynamo.throttling import PROVISIONED_EXCEEDED, THROTTLING
-from trizone.router.access.authorization import UnknownTable
+from trizone.router.access.authorization import ReadNeeded, UnknownTable
 from trizone.router.admin.call_tap import CallTap, described_parts, record_usage
 from trizone.router.admin.changes import READ_BYTES_MAX, api_change
 from trizone.router.admin.request_audit import RequestAudit
 from trizone.router.admin.request_history import RequestHistory, attempts_of, timing_of
 from trizone.router.admin.request_records import DESCRIBED_BYTES_MAX, attempt_of, shortened, tables_of
 from trizone.router.core.api import ApiProtocol, Operation, Planner
+from trizone.router.core.catalog import is_denial
 from trizone.router.core.context import RequestContext
 from trizone.router.core.json_protocol import JsonProtocol
 from trizone.router.core.plan import Plan, StalePlanError, Work, carry_out
@@ -79,6 +80,9 @@ class HandlerHost(Protocol):
     feed: request_feed.RequestFeed
     usage: usage_feed.UsageFeed
 
+    def run(self, plan: Plan, handler: RequestHandler) -> None:
+        """Start to execute a plan. The handler gets the outcome, at once or later."""
+
     def plan_again(self, error: StalePlanError, handler: RequestHandler) -> None:
         """Make and run a new plan for the request, or fail it with `error` if it has had too many."""
 
@@ -119,8 +123,10 @@ class RequestHandler:
         if guard is not None and (caller := self.context.caller) is not None:
             try:
                 guard.authorize(caller, self.operation, self.body)
-            except UnknownTable:
-                return Work(partial(self._with_newer_catalog, guard, caller))
+            except UnknownTable as unknown:
+                return Work(
+                    partial(self._with_newer_catalog, guard, caller, lacks_name=not isinstance(unknown, ReadNeeded))
+                )
         return self.plan(self.body, self.context)
 
     async def _with_checked_clock(self) -> bytes:
@@ -128,13 +134,23 @@ class RequestHandler:
         await until_may_stamp(self._gateway.clock)
         return await carry_out(self.make_plan(), self.context.executor)
 
-    async def _with_newer_catalog(self, guard: Guard, caller: Principal) -> bytes:
+    async def _with_newer_catalog(self, guard: Guard, caller: Principal, *, lacks_name: bool) -> bytes:
         """Refresh the catalog, then authorize and run the request.
 
         Authorization needs something that this router did not know, such as a new table's resource policy.
         """
-        await guard.authorize_with_reads(caller, self.operation, self.body, self.context)
+        try:
+            await guard.authorize_with_reads(caller, self.operation, self.body, self.context)
+        except ApiError as error:
+            if not lacks_name:
+                raise
+            return await self._reconsider(error)  # the policy of a resource that is still unknown may allow it
         return await carry_out(self.plan(self.body, self.context), self.context.executor)
+
+    async def _reconsider(self, denial: ApiError) -> bytes:
+        """Run the request again if a newer catalog arrives. Otherwise raise the denial, or a retryable error."""
+        await self.context.catalog.reconsider(denial.detached(), self._started_at)
+        return await carry_out(self.make_plan(), self.context.executor)
 
     def done(self, result: storage_pb2.Reply | ApiError) -> None:
         """Take the executor's result for a `Single` plan: respond, or plan again if the plan was stale."""
@@ -172,6 +188,13 @@ class RequestHandler:
         self._answer(self.protocol.encode(body, self.operation.shape, self.request_id), "")
 
     def fail(self, error: ApiError) -> None:
+        """End the request with this error, unless it denies a name on a catalog that may be older than the request."""
+        if is_denial(error) and self._is_valid() and not self.context.catalog.proof.covers(self._started_at):
+            self._gateway.run(Work(partial(self._reconsider, error)), self)
+        else:
+            self._refuse(error)
+
+    def _refuse(self, error: ApiError) -> None:
         error = error.detached()
         if self.replans and isinstance(error, TableLockedError) and self.operation.may_write:
             error = in_doubt(error.message)  # an earlier plan may have written
@@ -296,7 +319,7 @@ class InternalRequestHandler(RequestHandler):
         if not self.result.done():
             self.result.set_result(body)
 
-    def fail(self, error: ApiError) -> None:
+    def _refuse(self, error: ApiError) -> None:
         self.audit(error.status, error.type)
         if not self.result.done():
             self.result.set_exception(error)

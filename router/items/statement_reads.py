@@ -35,7 +35,7 @@ from trizone.cluster.cost import item_cost, read_size
 from trizone.cluster.failures import error_of
 from trizone.cluster.key_range import ALL_KEYS
 from trizone.cluster.wire import storage_pb2
-from trizone.dynamo.errors import ApiError, validation
+from trizone.dynamo.errors import ApiError, unusable_index, validation
 from trizone.dynamo.expressions import tree
 from trizone.dynamo.expressions.compile import Compiled
 from trizone.dynamo.indexes import projected_names
@@ -155,7 +155,7 @@ def _target(
     if not name:
         return ReadTarget(table, table)
     if all(index.name != name for index in table.indexes):
-        raise validation("The table does not have the specified index")
+        raise unusable_index("The table does not have the specified index")
     if any(index.name == name for index in table.vector_indexes):
         raise validation("Scan operation not supported on this index type")
     if body.get("ConsistentRead") and any(index.name == name for index in table.global_indexes):

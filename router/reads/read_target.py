@@ -14,7 +14,7 @@ import msgspec
 
 from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.wire import storage_pb2
-from trizone.dynamo.errors import validation
+from trizone.dynamo.errors import unusable_index, validation
 from trizone.dynamo.expressions.compile import Compiled
 from trizone.dynamo.expressions.key_condition import KeyCondition, RangeCondition, resolve_key_condition
 from trizone.dynamo.indexes import projected_names
@@ -153,7 +153,7 @@ def find_target(table: Table, body: Mapping[str, Any], compiled: Compiled, topol
             raise validation(f"{operation} operation not supported on this index type.")
         return _local_target(table, name, body, compiled)
     if index.status == "CREATING":
-        raise validation(f"Cannot read from backfilling global secondary index: {name}")
+        raise unusable_index(f"Cannot read from backfilling global secondary index: {name}")
     if body.get("ConsistentRead"):
         raise validation("Consistent reads are not supported on global secondary indexes")
     rows = topology.table(index.table)
@@ -172,7 +172,7 @@ def _local_target(table: Table, name: str, body: Mapping[str, Any], compiled: Co
     """
     index = _named(table.local_indexes, name)
     if index is None:
-        raise validation(f"The table does not have the specified index: {name}")
+        raise unusable_index(f"The table does not have the specified index: {name}")
     held = projected_names(table, index)
     fetch = held is not None and (
         body.get("Select") == "ALL_ATTRIBUTES" or any(path.steps[0] not in held for path in compiled.projection or ())

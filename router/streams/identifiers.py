@@ -70,19 +70,15 @@ def shard_start(first: int) -> RecordPosition:
     return RecordPosition(first, _NUMBER_MAX)
 
 
-async def find_stream(arn: str, context: RequestContext) -> tuple[Table, TableStream]:
+def find_stream(arn: str, context: RequestContext) -> tuple[Table, TableStream]:
     """The stream of this ARN, enabled or not, and its table.
 
     Raises `ValidationException` for an invalid ARN, and `ResourceNotFoundException` for a missing stream.
     """
     region, account, name, label = parse_stream_arn(arn)
-    if (region, account) == (context.region, context.account_id):
-        found = _find(name, label, context)
-        if found is None:
-            await context.catalog.refresh()
-            found = _find(name, label, context)
-        if found is not None:
-            return found
+    is_local = (region, account) == (context.region, context.account_id)
+    if is_local and (found := _find(name, label, context)) is not None:
+        return found
     raise resource_not_found(f"Requested resource not found: Stream: {arn} not found")
 
 

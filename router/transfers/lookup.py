@@ -8,7 +8,7 @@ from typing import Any, Final
 
 from trizone.api.tables.table_checks import INVALID
 from trizone.cluster.catalog.jobs import JOBS, Job
-from trizone.dynamo.errors import ApiError, access_denied, unavailable, validation
+from trizone.dynamo.errors import ApiError, access_denied, validation
 from trizone.router.core.context import RequestContext
 from trizone.router.tables.table_lookup import TABLE_ARN, own_table_name
 from trizone.router.transfers.transfer import BULK_PUT, EXPORT, IMPORT, Transfer
@@ -39,13 +39,10 @@ async def find_job(kind: str, arn: str, context: RequestContext) -> tuple[str, J
         raise validation(invalid)
     if parts[2] != context.account_id:
         raise access_denied()
-    # Refresh the catalog. This is False if auto-admin, which owns it, has not answered.
-    current = await context.catalog.confirm()
+    await context.catalog.refresh()
     for job_id, job in JOBS.all(context.catalog.topology.records).items():
         if job.kind == kind and job.subject == parts[3] and job.details(Transfer).arn == arn:
             return job_id, job
-    if not current:
-        raise unavailable("No auto-admin answers, and this router may not know the job yet; try again")
     raise ApiError(error_type, missing.format(arn))
 
 

@@ -71,7 +71,7 @@ class MappingHost:
 
     async def stream(self, mapping: EventSourceMapping, /) -> tuple[Table, TableStream]:
         """Return the table and the stream that the mapping reads. Raises ApiError."""
-        return await find_stream(mapping.stream_arn, self.context)
+        return await self.context.catalog.look_up(lambda: find_stream(mapping.stream_arn, self.context))
 
     def shown(
         self, record: storage_pb2.StreamRecord, mapping: EventSourceMapping, stream: TableStream, partition: int
@@ -154,9 +154,10 @@ class MappingHost:
         return (current := self.current()) is None or (known is not None and current.modified < known.modified)
 
     async def _require_mapping(self) -> EventSourceMapping:
-        """Return the mapping, refreshing the catalog if it lacks it. Raises ApiError if there is none."""
-        if self.current() is None:
-            await self.context.catalog.refresh()
+        """Return the mapping, from a newer catalog if this one lacks it. Raises ApiError if there is none."""
+        return await self.context.catalog.look_up(self._existing_mapping)
+
+    def _existing_mapping(self) -> EventSourceMapping:
         if (mapping := self.current()) is None:
             raise resource_not_found(f"There is no mapping {self.id}")
         return mapping

@@ -34,7 +34,7 @@ def existing(mapping: EventSourceMapping | None) -> EventSourceMapping:
 async def create(mapping: EventSourceMapping, context: RequestContext) -> EventSourceMapping:
     """Store a mapping with a new UUID. With LATEST it gets every write that follows the return."""
     mapping, may_be_stored = _modified(mapping, context), False
-    table, stream = await find_stream(mapping.stream_arn, context)
+    table, stream = find_stream(mapping.stream_arn, context)
     check_room(context.catalog.topology.records, mapping)  # auto-admin decides, but most refusals need no row
     # Only a CloudFormation stack's request has a `fixed_id`. Without positions, all shards are read from their start.
     is_latest = mapping.starting_position == "LATEST" and not (context.fixed_id and _follows(mapping, table, context))

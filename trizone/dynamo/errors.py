@@ -156,6 +156,11 @@ def table_not_found(name: str) -> ApiError:
     return resource_not_found(f"Requested resource not found: Table: {name} not found")
 
 
+def unusable_index(message: str) -> ApiError:
+    """`ValidationException` for an index that the table lacks, or that cannot be read yet."""
+    return validation(message, Reason.NOT_IN_CATALOG)
+
+
 def access_denied() -> ApiError:
     """`AccessDeniedException` for another account's resource."""
     return ApiError("AccessDeniedException", "Access is denied")
@@ -217,9 +222,9 @@ def token_mismatch() -> ApiError:
     )
 
 
-def invalid_parameter(message: str) -> ApiError:
+def invalid_parameter(message: str, reason: Reason | None = None) -> ApiError:
     """Return Lambda's `InvalidParameterValueException`."""
-    return ApiError("InvalidParameterValueException", message)
+    return ApiError("InvalidParameterValueException", message, reason=reason)
 
 
 def limit_exceeded(message: str, reason: Reason | None = None) -> ApiError:

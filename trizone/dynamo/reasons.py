@@ -38,6 +38,8 @@ class Reason(StrEnum):
     """A restored region's strong table lacks writes that only another replica can supply."""
     NO_SUCH_STACK = "no-such-stack"
     """No stack has this name or id."""
+    NOT_IN_CATALOG = "not-in-catalog"
+    """The catalog lacks a usable table, index or stream of this name, and the error's type does not say so."""
     ACCOUNT_THROTTLED = "account-throttled"
     """The account's throughput quota is exhausted."""
     INDEX_THROTTLED = "index-throttled"

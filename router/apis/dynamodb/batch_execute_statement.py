@@ -23,6 +23,7 @@ from trizone.dynamo.table import Table
 from trizone.dynamo.values import AttributeValue
 from trizone.router.access.statement_permissions import PARTIQL_ACTIONS, on_statements
 from trizone.router.core.api import OperationSpec
+from trizone.router.core.catalog import unproven
 from trizone.router.core.consumed import consumed
 from trizone.router.core.context import RequestContext
 from trizone.router.core.plan import Call, Plan, StalePlanError, Work
@@ -92,8 +93,8 @@ def _parsed(body: dict[str, Any], context: RequestContext) -> _Member:
 
 
 async def _find_tables(members: list[_Member], context: RequestContext) -> None:
-    """Look every table up, asking for a newer catalog at most once."""
-    refreshed = False
+    """Look every table up. A missing one is denied only by a proven catalog. Raises StalePlanError if it turns up."""
+    catalog, missing = context.catalog, []
     for member in members:
         if member.statement is None or member.error is not None:
             continue
@@ -103,13 +104,16 @@ async def _find_tables(members: list[_Member], context: RequestContext) -> None:
         except ApiError as error:
             member.error = error.detached()
             continue
-        member.table = context.catalog.find(name)
-        if member.table is None and not refreshed:
-            refreshed = True
-            await context.catalog.refresh()
-            member.table = context.catalog.find(name)
+        member.table = catalog.find(name)
         if member.table is None:
-            member.error = resource_not_found()
+            missing.append((member, name))
+    if not missing:
+        return
+    is_proven = await catalog.prove()
+    for member, name in missing:
+        if catalog.find(name) is not None:
+            raise StalePlanError  # the request is authorized again, by that table's policy
+        member.error = resource_not_found() if is_proven else unproven()
 
 
 def _prepare_all(members: list[_Member], context: RequestContext) -> Steps[None]:

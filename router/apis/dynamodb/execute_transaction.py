@@ -77,7 +77,7 @@ def _plan(body: dict[str, Any], context: RequestContext) -> Steps[Plan]:
     reads = is_read(statements[0].statement)
 
     async def run() -> bytes:
-        tables = await _find_tables(statements, context)
+        tables = _find_tables(statements, context)
         check_transactional(tables.values())
         planned = await context.compute((_plan_reads if reads else _plan_writes)(statements, tables, body, context))
         return await carry_out(planned, context.executor)
@@ -85,14 +85,14 @@ def _plan(body: dict[str, Any], context: RequestContext) -> Steps[Plan]:
     return Work(run)
 
 
-async def _find_tables(statements: Sequence[_Statement], context: RequestContext) -> dict[str, Table]:
+def _find_tables(statements: Sequence[_Statement], context: RequestContext) -> dict[str, Table]:
     """The tables by name. A missing one cancels the transaction, unlike in TransactWriteItems. Raises ApiError."""
     names = [own_table_name(each.table, context.region, context.account_id) for each in statements]
-    if not all(map(context.catalog.find, names)):
-        await context.catalog.refresh()
     if missing := [index for index, name in enumerate(names) if context.catalog.find(name) is None]:
         reason = {"Code": "ResourceNotFound", "Message": resource_not_found().message}
-        raise canceled(len(names), dict.fromkeys(missing, reason))
+        denial = canceled(len(names), dict.fromkeys(missing, reason))
+        denial.reason = Reason.NOT_IN_CATALOG
+        raise denial
     return {each.table: context.catalog.table(each.table) for each in statements}
 
 

@@ -15,7 +15,7 @@ from trizone.cluster.failures import error_of
 from trizone.cluster.key_range import ALL_KEYS, KeyRange
 from trizone.cluster.requests.fan_out import fan_out
 from trizone.cluster.wire import storage_pb2
-from trizone.dynamo.errors import ApiError, in_current_wording, validation
+from trizone.dynamo.errors import ApiError, in_current_wording, unusable_index, validation
 from trizone.dynamo.expressions.request import compile_request
 from trizone.dynamo.expressions.search_condition import resolve_search_condition
 from trizone.dynamo.keys import index_partition_hash
@@ -98,9 +98,9 @@ def _searchable(table: Table, name: str) -> Index:
     """
     index = next((each for each in table.vector_indexes if each.name == name), None)
     if index is not None and index.status == "CREATING" and index.backfilling:
-        raise validation(f"Cannot search backfilling vector index: {name}")
+        raise unusable_index(f"Cannot search backfilling vector index: {name}")
     if index is None or index.status in ("CREATING", "DELETING"):
-        raise validation(f"The table does not have the specified index: {name}")
+        raise unusable_index(f"The table does not have the specified index: {name}")
     return index
 
 

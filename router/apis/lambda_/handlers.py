@@ -14,6 +14,7 @@ from trizone.api.mapping_options import Body
 from trizone.cluster.catalog.mappings import MAPPINGS
 from trizone.cluster.consumer.progress_table import ProgressTable
 from trizone.dynamo.errors import ApiError, invalid_parameter
+from trizone.dynamo.reasons import Reason
 from trizone.dynamo.triggers.mappings import EventSourceMapping
 from trizone.dynamo.triggers.progress import MappingProgress
 from trizone.router.apis.lambda_.permissions import JUDGED_AS, on_mappings
@@ -37,7 +38,7 @@ def _plan(handler: Handler, body: Body, context: RequestContext) -> Plan:
     """Return a plan that refreshes the catalog and then runs the handler.
 
     A caller who is subject to policies was authorized by the catalog as it is now. So a mapping that is unknown now is
-    refused, even if the refresh would find it.
+    denied, and the gateway authorizes the request again if a newer catalog has it.
     """
     if ("UUID" in body or "Resource" in body) and _is_under_policies(context):
         _named(body, context)  # the permissions come from this catalog, so a later one must not add the mapping
@@ -55,7 +56,7 @@ async def _create(body: Body, context: RequestContext) -> Body:
         mapping = await mappings.create(mapping, context)
     except ApiError as error:
         if error.type == "ResourceNotFoundException":
-            raise invalid_parameter(f"Stream not found: {mapping.stream_arn}") from None
+            raise invalid_parameter(f"Stream not found: {mapping.stream_arn}", Reason.NOT_IN_CATALOG) from None
         raise
     return options.describe_mapping(
         mapping, _arns(context), status.last_result(mapping, MappingProgress(), context), "Creating"

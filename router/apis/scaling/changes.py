@@ -18,6 +18,7 @@ from trizone.api.tables.tags import TAGS_MAX, tags_of
 from trizone.cluster.catalog.scaling_activities import LEFT_TARGETS
 from trizone.cluster.features import Feature
 from trizone.dynamo.errors import ApiError, validation
+from trizone.dynamo.reasons import Reason
 from trizone.dynamo.scaling import capacity_owner, find_target, with_target
 from trizone.dynamo.strict import StrictRule
 from trizone.dynamo.table import ScalableTarget, ScalingDimension, Table
@@ -50,7 +51,8 @@ async def register_target(body: Body, context: RequestContext) -> Body:
         return replace(target, **{SUSPENSIONS[member]: on for member, on in body.get("SuspendedState", {}).items()})
 
     kind = "table or index" if dimension.index else "table"
-    await _change(body, context, register, validation(f"DynamoDB {kind} does not exist: {resource}"))
+    missing = validation(f"DynamoDB {kind} does not exist: {resource}", Reason.NOT_IN_CATALOG)
+    await _change(body, context, register, missing)
     # The target is in its table again, so delete the left copy.
     if left is not None:
         await _change_left(name, dimension, context, lambda _: None)

@@ -26,7 +26,7 @@ def plan(body: dict[str, Any], context: RequestContext) -> Plan:
         raise validation("ShardFilter must have both Type and ShardId")
 
     async def run() -> bytes:
-        table, stream = await find_stream(body["StreamArn"], context)
+        table, stream = find_stream(body["StreamArn"], context)
         description: dict[str, Any] = {
             "StreamArn": stream_arn(table, stream, context.region, context.account_id),
             "StreamLabel": stream.label,

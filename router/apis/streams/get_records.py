@@ -31,7 +31,7 @@ def plan(body: dict[str, Any], context: RequestContext) -> Plan:
     check_age(iterator, context.clock.wall())
 
     async def run() -> bytes:
-        table, stream = await find_stream(arn, context)
+        table, stream = find_stream(arn, context)
         # The iterator was issued for another table of the same name.
         if table.id != iterator.table:
             raise resource_not_found(f"Requested resource not found: Stream: {arn} not found")

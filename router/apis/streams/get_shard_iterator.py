@@ -52,7 +52,7 @@ def plan(body: dict[str, Any], context: RequestContext) -> Plan:
         raise validation("Timestamp must not be in the future")
 
     async def run() -> bytes:
-        table, stream = await find_stream(body["StreamArn"], context)
+        table, stream = find_stream(body["StreamArn"], context)
         context.catalog.check_key(table)
         arn = body["StreamArn"]
         found = await find_shard(body["ShardId"], table, stream, context)

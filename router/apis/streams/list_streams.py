@@ -11,10 +11,11 @@ from trizone.api.tables.attachments import stream_owners
 from trizone.cluster.catalog.topology import Topology
 from trizone.router.access.permissions import on_streams
 from trizone.router.core.api import OperationSpec
+from trizone.router.core.catalog import unproven
 from trizone.router.core.context import RequestContext
 from trizone.router.core.plan import Plan, Work
 from trizone.router.streams.identifiers import readable_streams, stream_arn
-from trizone.router.tables.table_lookup import look_up, own_table_name
+from trizone.router.tables.table_lookup import own_table_name
 
 STREAMS_MAX = 100
 
@@ -27,8 +28,7 @@ def plan(body: dict[str, Any], context: RequestContext) -> Plan:
     async def run() -> bytes:
         if "TableName" in body:
             names = {name := own_table_name(body["TableName"], context.region, context.account_id)}
-            # This only refreshes the catalog if the table is unknown.
-            await look_up(name, context)
+            await _require_news_of(name, context)
             topology = context.catalog.topology
         else:
             await context.catalog.refresh()
@@ -52,6 +52,17 @@ def plan(body: dict[str, Any], context: RequestContext) -> Plan:
         return orjson.dumps({"Streams": page, **more})
 
     return Work(run)
+
+
+async def _require_news_of(name: str, context: RequestContext) -> None:
+    """Return once the catalog shows a stream of this table, or is proven to have none. Raises ApiError otherwise."""
+    catalog = context.catalog
+
+    def has_stream() -> bool:
+        return any(readable_streams(table, context) for table in stream_owners(catalog.topology, name))
+
+    if not (has_stream() or await catalog.prove() or has_stream()):
+        raise unproven()
 
 
 def _place(topology: Topology, name: str, label: str) -> tuple[str, int, str]:

@@ -19,7 +19,7 @@ TIMEOUT_RANGE_S = (0.5, 5.0)
 ONCE_SECONDS = 27.0
 PAUSE_MAX = 1.0
 _STREAMS = "DynamoDBStreams_20120810"
-_SERVICES = {"DescribeStream": _STREAMS, "GetShardIterator": _STREAMS, "GetRecords": _STREAMS}
+_SERVICES = dict.fromkeys(("ListStreams", "DescribeStream", "GetShardIterator", "GetRecords"), _STREAMS)
 _RETRYABLE = frozenset({"InternalServerError", "ServiceUnavailable", "ThrottlingException"})
 _SERVICES |= dict.fromkeys(("RegisterScalableTarget", "PutScheduledAction"), "AnyScaleFrontendService")
 

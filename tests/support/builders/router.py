@@ -29,7 +29,7 @@ class OfflineCatalog(RouterCatalog):
     """A router's catalog that takes its views from the test. A refresh brings `after_refresh`, if that is set."""
 
     def __init__(self, view: Topology | None = None, regions: tuple[str, ...] = ()) -> None:
-        super().__init__(MemoryTransport(MemoryNetwork()), CLUSTER, ())
+        super().__init__(MemoryTransport(MemoryNetwork()), CLUSTER, (), clock=ManualClock())
         self.regions = regions
         self.after_refresh: Topology | None = None
         self.refreshes = 0
@@ -46,6 +46,7 @@ class OfflineCatalog(RouterCatalog):
         await asyncio.sleep(0)
         if self.after_refresh is not None:
             self.show(self.after_refresh)
+        self.proof.note_leader(self._clock.boottime(), has_answered=True)
         return True
 
 

@@ -134,7 +134,7 @@ async def test_stop_finishes_what_is_under_way(auto_admin: EmptyAutoAdmin) -> No
     await eventually_async(lambda: router.connections == 2 and bool(router._gateway._tasks))
     await router.stop()
     answer = await reader.read()
-    assert b"Table: abc not found" in answer
+    assert b"cannot tell whether the requested resource exists" in answer
     assert b"connection: close\r\n" in answer
     assert await idle_reader.read() == b""
     with pytest.raises(ConnectionRefusedError):

@@ -25,6 +25,7 @@ from trizone.cluster.clients.archive import ArchiveClient
 from trizone.cluster.clients.changes import CatalogChanges
 from trizone.cluster.features import SUPPORTED_LEVEL, TooOldError, check_level
 from trizone.cluster.identity.leader_contact import LeaderContact
+from trizone.cluster.net.envelope import Envelope
 from trizone.cluster.net.transport import Stream, Transport, TransportError
 from trizone.cluster.runtime.tasks import Tasks
 from trizone.cluster.wire import admin_pb2, common_pb2, node_pb2
@@ -247,32 +248,37 @@ class CatalogClient:
             _log.error("asking for the catalog failed", exc_info=task.exception())
 
     async def _ask(self) -> bool:
-        answered = await self._ask_leader(REFRESH_TIMEOUT)
+        answered = await self.ask_leader(REFRESH_TIMEOUT)
         if not answered and not self._topology.version:
             await self._ask_nodes(REFRESH_TIMEOUT)
         return answered
 
     async def _ask_nodes(self, seconds: float) -> None:
         """Ask the next few storage nodes for a newer copy, and keep the newest."""
-        epoch, version = self._topology.at
-        request = node_pb2.CatalogRequest(cluster_id=self._cluster_id, epoch=epoch, version=version).SerializeToString()
         known = {*self._seeds, *(node.address for node in self._topology.nodes.values())}
         # Ask every `stride`-th node, beginning one further at each poll.
         self._polls, stride = self._polls + 1, 1 + len(known) // NODES_ASKED_MAX
         addresses = sorted(known)[self._polls % stride :: stride]  # neighbours tend to share a zone
+        await asyncio.gather(*(self.ask_node(address, seconds) for address in addresses))
 
-        async def ask(address: str) -> None:
-            try:
-                answer = await self._transport.call(address, "Node/Catalog", request, seconds)
-                update = common_pb2.CatalogUpdate.FromString(answer)
-                self._admin.contact.heard_of(update.leader_run)
-                self._take(update)
-            except (TransportError, OSError, DecodeError) as error:
-                _log.debug("node %s did not give its catalog: %s", address, error)
+    async def ask_node(self, address: str, seconds: float, node: int = 0) -> bool:
+        """Fetch a storage node's copy if that is newer. With an id in `node`, no other node may answer.
 
-        await asyncio.gather(*(ask(address) for address in addresses))
+        Returns whether it answered within `seconds`, so that this copy is now at least as new as the node's.
+        """
+        epoch, version = self._topology.at
+        request = node_pb2.CatalogRequest(cluster_id=self._cluster_id, epoch=epoch, version=version).SerializeToString()
+        try:
+            answer = await self._transport.call(address, "Node/Catalog", request, seconds, Envelope(node))
+            update = common_pb2.CatalogUpdate.FromString(answer)
+        except (TransportError, OSError, DecodeError) as error:
+            _log.debug("node %s did not give its catalog: %s", address, error)
+            return False
+        self._admin.contact.heard_of(update.leader_run)
+        self._take(update)
+        return update.cluster_id == self._cluster_id and (update.epoch, update.version) <= self._topology.at
 
-    async def _ask_leader(self, seconds: float) -> bool:
+    async def ask_leader(self, seconds: float) -> bool:
         """Fetch what this copy lacks. Returns whether auto-admin's leader answered within `seconds`."""
         request = self._watch_request(self._topology.version)
         try:

@@ -7,15 +7,14 @@ from typing import Any
 import orjson
 import pytest
 
-from tests.support.fakes.router import table
-from tests.support.fakes.router_plans import PlanCatalog, PlanExecutor, answer, context, failed, refusal
+from tests.support.fakes.router_plans import answer, failed, refusal
 from trizone.cluster.requests.call import TableLockedError
 from trizone.cluster.requests.writes import PlainPut
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import ApiError, unavailable
 from trizone.dynamo.keys import partition_hash
 from trizone.router.apis.dynamodb import batch_get_item, batch_write_item
-from trizone.router.core.plan import Call, StalePlanError, carry_out
+from trizone.router.core.plan import Call, StalePlanError
 
 INVALID = "One or more parameter values were invalid: "
 DUPLICATES = "Provided list of item keys contains duplicates"
@@ -182,13 +181,9 @@ async def test_numbers_written_differently_are_two_keys_to_a_batch_of_gets() -> 
     assert len(found["Responses"]["numbers"]) == 2
 
 
-async def test_a_table_that_turns_up_with_a_refresh() -> None:
-    executor = PlanExecutor(sized(1))
-    catalog = PlanCatalog(table("late", id_=9))
-    body = get(late=[{"pk": {"S": "a"}, "sk": {"S": "b"}}], hash=keys("a"))
-    found = orjson.loads(await carry_out(batch_get_item.plan(body, context(executor, catalog)), executor))
-    assert sorted(found["Responses"]) == ["hash", "late"]
-    assert (await refusal(batch_get_item.plan, get(missing=keys("a")))).type == "ResourceNotFoundException"
+async def test_one_missing_table_denies_the_whole_batch() -> None:
+    body = get(missing=keys("a"), hash=keys("a"))
+    assert (await refusal(batch_get_item.plan, body)).type == "ResourceNotFoundException"
 
 
 # --- writing ---

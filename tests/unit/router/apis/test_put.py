@@ -8,10 +8,7 @@ from typing import Any
 import orjson
 import pytest
 
-from tests.support.fakes.router import table
 from tests.support.fakes.router_plans import (
-    PlanCatalog,
-    PlanExecutor,
     answer,
     call_of,
     context,
@@ -24,7 +21,7 @@ from trizone.dynamo.errors import ApiError
 from trizone.dynamo.item import item_size
 from trizone.dynamo.keys import partition_hash
 from trizone.router.apis.dynamodb import delete_item, put_item
-from trizone.router.core.plan import Single, Work, carry_out
+from trizone.router.core.plan import Single
 
 INVALID = "One or more parameter values were invalid: "
 ENVELOPE = "1 validation error detected: "
@@ -119,15 +116,7 @@ async def test_a_failed_condition_carries_the_item_that_was_asked_for() -> None:
     assert raised.value.item == {"pk": {"S": "a"}}
 
 
-async def test_a_table_that_the_catalog_at_hand_lacks_is_asked_for() -> None:
-    catalog = PlanCatalog(table("late", id_=9))
-    executor = PlanExecutor(written())
-    body = {"TableName": "late", "Item": ITEM}
-    made = put_item.plan(body, context(executor, catalog))
-    assert isinstance(made, Work)
-    assert await carry_out(made, executor) == b"{}"
-    assert executor.calls[0].table.id == 9
-    assert catalog.refreshes == 1
+async def test_a_missing_table_is_denied() -> None:
     error = await refusal(put_item.plan, {"TableName": "missing", "Item": ITEM})
     assert (error.type, error.message) == ("ResourceNotFoundException", "Requested resource not found")
 

@@ -9,13 +9,13 @@ import orjson
 import pytest
 
 from tests.support.fakes.router import table
-from tests.support.fakes.router_plans import PlanCatalog, PlanExecutor, answer, context, failed, refusal, written
+from tests.support.fakes.router_plans import PlanCatalog, answer, context, failed, refusal, written
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.expressions import tree
 from trizone.dynamo.keys import partition_hash
 from trizone.router.apis.dynamodb import batch_execute_statement, execute_statement, execute_transaction
-from trizone.router.core.plan import Call, Single, StalePlanError, Work, carry_out
+from trizone.router.core.plan import Call, Single, StalePlanError
 
 HASH = partition_hash("S", "a")
 CONDITION_FAILED = "ConditionalCheckFailedException"
@@ -154,17 +154,6 @@ async def test_the_condition_of_an_insert_fails_as_a_duplicate() -> None:
     assert raised.value.type == "DuplicateItemException"
 
 
-async def test_a_table_that_the_catalog_at_hand_lacks_is_asked_for() -> None:
-    catalog = PlanCatalog(table("late", id_=9))
-    executor = PlanExecutor(written())
-    made = execute_statement.plan(
-        statement("INSERT INTO late VALUE {'pk': 'a', 'sk': 'b'}"), context(executor, catalog=catalog)
-    )
-    assert isinstance(made, Work)
-    await carry_out(made, executor)
-    assert (catalog.refreshes, executor.calls[0].table.id) == (1, 9)
-
-
 # --- several ---
 
 
@@ -184,8 +173,11 @@ async def test_members_of_a_batch_have_operation_ids_of_their_own() -> None:
 async def test_one_look_for_the_tables_of_a_batch() -> None:
     catalog = PlanCatalog(table("late", id_=9))
     body = batch("DELETE FROM late WHERE pk = 'a' AND sk = 'b'", "DELETE FROM never WHERE pk = 'a'")
+    with pytest.raises(StalePlanError):  # the table that has turned up may have a policy
+        await answer(batch_execute_statement.plan, body, written(), catalog=catalog)
+    assert catalog.refreshes == 1
     rows, calls = await answer(batch_execute_statement.plan, body, written(), catalog=catalog)
-    assert (catalog.refreshes, len(calls)) == (1, 1)
+    assert len(calls) == 1
     assert rows["Responses"][0] == {"TableName": "late"}
     assert rows["Responses"][1]["Error"]["Code"] == "ResourceNotFound"
 

@@ -19,6 +19,7 @@ from trizone.cluster.clients import admin as admin_client
 from trizone.cluster.clients import catalog as module
 from trizone.cluster.net.memory_transport import MemoryNetwork, MemoryTransport
 from trizone.cluster.net.transport import Handlers, Server, Stream
+from trizone.cluster.runtime.clock import SystemClock
 from trizone.cluster.wire import admin_pb2, common_pb2, node_pb2
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.table import Table, decode_table
@@ -72,7 +73,12 @@ class World:
         self.network = MemoryNetwork()
         self.transport = MemoryTransport(self.network)
         self.catalog = RouterCatalog(
-            self.transport, CLUSTER, ["a:1", "b:1"], ["s1:1", "s2:1"], common_pb2.RouterRecord(name="r")
+            self.transport,
+            CLUSTER,
+            ["a:1", "b:1"],
+            ["s1:1", "s2:1"],
+            common_pb2.RouterRecord(name="r"),
+            clock=SystemClock(),
         )
         self.servers: list[Server] = []
 

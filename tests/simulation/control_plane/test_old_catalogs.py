@@ -1,0 +1,183 @@
+"""A router that has missed changes of the catalog serves what exists, and denies only what it has proven absent."""
+
+import asyncio
+from collections import Counter
+from contextlib import contextmanager
+from unittest.mock import patch
+
+import orjson
+import pytest
+
+from tests.simulation.gets import shop as signed
+from tests.simulation.sick.stories import TABLE, definition, run
+from tests.support.tiers import tiered
+from tests.support.waiting import until
+from trizone.router.core.catalog_proof import NODE_CALLS_PER_SECOND
+
+ARN = "arn:aws:dynamodb:us-east-1:000000000000:table/"
+KEY = {"id": {"S": "a"}}
+STREAM = {"StreamSpecification": {"StreamEnabled": True, "StreamViewType": "NEW_IMAGE"}}
+INDEX = {
+    "AttributeDefinitions": [{"AttributeName": "kind", "AttributeType": "S"}],
+    "GlobalSecondaryIndexUpdates": [
+        {
+            "Create": {
+                "IndexName": "kinds",
+                "KeySchema": [{"AttributeName": "kind", "KeyType": "HASH"}],
+                "Projection": {"ProjectionType": "ALL"},
+            }
+        }
+    ],
+}
+SELECT = {"Statement": "SELECT * FROM fresh WHERE id = 'a'"}
+WRONG = {"TableName": "wrong", "Key": KEY}
+
+
+async def make_news(ward):
+    """Create a table, an index and a stream through the first router. Return the requests that name them."""
+    await ward.ask(ward.writer, "CreateTable", **definition("fresh"))
+    await ward.ask(ward.writer, "PutItem", TableName="fresh", Item=KEY)
+    arn = (await ward.ask(ward.writer, "UpdateTable", **STREAM))["TableDescription"]["LatestStreamArn"]
+    await ward.ask(ward.writer, "UpdateTable", **INDEX)
+    catalog = ward.cluster.routers[0].router.catalog
+    assert await until(lambda: catalog.find(TABLE).global_indexes[0].status == "ACTIVE", 10)
+    shard = (await ward.ask(ward.writer, "DescribeStream", StreamArn=arn))["StreamDescription"]["Shards"][0]
+    start = {"StreamArn": arn, "ShardId": shard["ShardId"], "ShardIteratorType": "TRIM_HORIZON"}
+    iterator = await ward.ask(ward.writer, "GetShardIterator", **start)
+    dimension = {"ServiceNamespace": "dynamodb", "ScalableDimension": "dynamodb:table:ReadCapacityUnits"}
+    served = [
+        ("GetShardIterator", start),
+        ("GetRecords", iterator),
+        ("DescribeStream", {"StreamArn": arn}),
+        ("ListStreams", {"TableName": TABLE}),
+        ("DescribeTable", {"TableName": "fresh"}),
+        ("DescribeContinuousBackups", {"TableName": "fresh"}),
+        ("ListTagsOfResource", {"ResourceArn": f"{ARN}fresh"}),
+        ("GetItem", {"TableName": "fresh", "Key": KEY}),
+        ("BatchGetItem", {"RequestItems": {name: {"Keys": [KEY]} for name in (TABLE, "fresh")}}),
+        ("TransactGetItems", {"TransactItems": [{"Get": {"TableName": "fresh", "Key": KEY}}]}),
+        ("ExecuteStatement", SELECT),
+        ("ExecuteTransaction", {"TransactStatements": [SELECT]}),
+        ("BatchExecuteStatement", {"Statements": [SELECT]}),
+        ("Scan", {"TableName": TABLE, "IndexName": "kinds"}),
+        ("ExecuteStatement", {"Statement": f'SELECT * FROM "{TABLE}"."kinds"'}),
+        ("DescribeContributorInsights", {"TableName": TABLE, "IndexName": "kinds"}),
+    ]
+    absent = [
+        ("DescribeBackup", {"BackupArn": f"{ARN}fresh/backup/01700000000000-0123abcd"}),
+        ("DescribeExport", {"ExportArn": f"{ARN}fresh/export/01700000000000-0123abcd"}),
+        ("RegisterScalableTarget", {**dimension, "ResourceId": "table/wrong", "MinCapacity": 1, "MaxCapacity": 2}),
+    ]
+    return served, absent
+
+
+async def outcome(ward, operation, body):
+    """Return the error of a request to the second router, also if it lies within a successful response."""
+    reply = await ward.reader.call_once(operation, body)
+    if operation == "BatchExecuteStatement":
+        return reply.body["Responses"][0].get("Error", {}).get("Code", "")
+    return "no streams" if reply.body.get("Streams") == [] else reply.error
+
+
+async def outcomes(ward, requests):
+    return await asyncio.gather(*(outcome(ward, *each) for each in requests))
+
+
+@contextmanager
+def counting_calls(ward):
+    """Count the messages that the second router sends, by method."""
+    calls, network = Counter(), ward.cluster.network
+
+    def count(source, _target, method, _content, **_):
+        calls[method] += source == "router-2"
+
+    with patch.object(network, "sent", count):
+        yield calls
+
+
+def test_a_router_that_does_not_hear_auto_admin_serves_new_tables_indexes_and_streams():
+    async def story(ward):
+        ward.cluster.network.cut("router-2", "auto-admin")
+        served, absent = await make_news(ward)
+        assert ward.cluster.routers[1].router.catalog.find("fresh") is None
+        assert await outcomes(ward, served) == [""] * len(served)
+        assert await outcomes(ward, absent) == [
+            "BackupNotFoundException",
+            "ExportNotFoundException",
+            "ValidationException",
+        ]
+
+    run(story, partitions=1)
+
+
+@pytest.mark.extended
+def test_a_router_without_proof_denies_nothing_and_serves_known_names_at_once():
+    async def story(ward):
+        cluster, now = ward.cluster, asyncio.get_running_loop().time
+        for member in (*cluster.auto_admins, *cluster.nodes):
+            cluster.network.cut("router-2", member.name)
+        served, absent = await make_news(ward)
+        assert set(await outcomes(ward, served + absent)) == {"ServiceUnavailable", "InternalServerError"}
+        waiting = asyncio.create_task(outcome(ward, "GetItem", WRONG))
+        began = now()
+        assert await outcome(ward, "DescribeTimeToLive", {"TableName": TABLE}) == ""
+        assert now() - began < 0.01
+        assert await waiting == "ServiceUnavailable"
+
+    run(story, partitions=1)
+
+
+@pytest.mark.extended
+def test_one_zone_and_a_part_of_another_prove_no_absence_but_bring_a_new_table():
+    async def story(ward):
+        ward.cluster.network.cut("router-2", "auto-admin")
+        await ward.ask(ward.writer, "CreateTable", **definition("fresh"))
+        for name in ("auto-admin", "node-a2", "node-b"):
+            await next(each for each in ward.cluster.members if each.name == name).crash()
+        assert await outcome(ward, "DescribeTimeToLive", {"TableName": "fresh"}) == ""
+        assert await outcome(ward, "GetItem", WRONG) == "ServiceUnavailable"
+
+    run(story, partitions=1, zones=(2, 1, 1))
+
+
+@pytest.mark.parametrize("case", tiered([(1, "dead")], slow=[(1, "live"), (10, "live"), (10, "dead")]), ids=str)
+def test_without_auto_admin_a_flood_of_wrong_names_keeps_its_error_and_causes_few_calls(case):
+    nodes_per_zone, third_zone = case
+
+    async def story(ward):
+        cluster, now = ward.cluster, asyncio.get_running_loop().time
+        cluster.network.cut("router-2", "auto-admin")
+        await ward.ask(ward.writer, "CreateTable", **definition("fresh"))
+        await cluster.auto_admins[0].crash()
+        for node in cluster.nodes:
+            if third_zone == "dead" and node.zone.endswith("a"):
+                await node.crash(power_lost=True)
+        assert await outcome(ward, "DescribeTimeToLive", {"TableName": "fresh"}) == ""
+        with counting_calls(ward) as calls:
+            began = now()
+            found = await outcomes(ward, [("GetItem", WRONG | {"TableName": f"wrong-{n}"}) for n in range(1000)])
+        assert set(found) == {"ResourceNotFoundException"}
+        assert calls["Node/Catalog"] <= 2 * len(cluster.nodes) + NODE_CALLS_PER_SECOND * (now() - began)
+        assert calls["Node/Catalog"] + calls["Admin/Refresh"] < 250
+
+    run(story, partitions=1, zones=(nodes_per_zone,) * 3)
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize("operation", ["GetItem", "BatchExecuteStatement"])
+@pytest.mark.parametrize(("user", "effect", "status"), [("nobody", "Allow", 200), ("reader", "Deny", 400)])
+def test_the_policy_of_a_table_that_the_router_has_missed_decides(operation, user, effect, status):
+    statement = {"Effect": effect, "Principal": "*", "Action": ["dynamodb:GetItem", "dynamodb:PartiQLSelect"]}
+    policy = orjson.dumps({"Version": "2012-10-17", "Statement": [{**statement, "Resource": f"{ARN}fresh"}]}).decode()
+    body = {"TableName": "fresh", "Key": KEY} if operation == "GetItem" else {"Statements": [SELECT]}
+
+    async def story(shop):
+        catalog = shop.router.catalog
+        before = catalog.topology
+        await shop.create("fresh", ["id:S"], [KEY], ResourcePolicy=policy)
+        shop.cluster.network.cut(shop.member.name, "auto-admin")
+        catalog._topology = before  # this cluster has no second router through which the table could have come
+        (answer,) = await shop.send([shop.request(body, operation, user)])
+        assert (answer.status, b"resource-based policy" in answer.body) == (status, effect == "Deny"), answer.body
+
+    signed.run(story, auth="enforce", partitions=1)
