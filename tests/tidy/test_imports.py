@@ -133,8 +133,8 @@ PURE = {
     "storagenode/state": "",
     "storagenode/vectors": "",
     "trizone/testing/check": "session call_sites checked_program monitor observed_cluster origins pytest_check "
-    "results watchdog backoff baseline node_hook sarif second_call sources file_guard helper_modules other_plugins "
-    "write_journal",
+    "results watchdog backoff baseline node_hook sarif second_call sources file_guard guessed_helpers other_plugins "
+    "project_modules write_journal",
     "trizone/cluster/archive": "folder keys later_states",
     "trizone/cluster/catalog": "",
     "trizone/cluster/requests": "detours executor fan_out lane pushed_catalog",

@@ -23,8 +23,8 @@ RUNNERS = {
 }
 
 
-@pytest.mark.parametrize("runner", RUNNERS)
-def test_exactly_the_marked_lines_are_confirmed(tmp_path, runner):
+def link_packages(folder, runner):
+    """Give the folder the SDK and this runner, or skip the test."""
     example = "vitest" if runner == "vitest" else "jest"
     packages = json.loads((ROOT / "examples/javascript" / example / "package.json").read_text())["devDependencies"]
     packages["@aws-sdk/lib-dynamodb"] = packages["@aws-sdk/client-dynamodb"]
@@ -33,12 +33,35 @@ def test_exactly_the_marked_lines_are_confirmed(tmp_path, runner):
         prepare(client, installed := HOME / client.name)
     except NotHereError as reason:
         pytest.skip(str(reason))
-    (tmp_path / "node_modules").symlink_to(installed / "node_modules")
-    (tmp_path / "package.json").write_text("{}")
+    (folder / "node_modules").symlink_to(installed / "node_modules")
+    (folder / "package.json").write_text("{}")
+
+
+@pytest.mark.parametrize("runner", RUNNERS)
+def test_exactly_the_marked_lines_are_confirmed(tmp_path, runner):
+    link_packages(tmp_path, runner)
     command, test = RUNNERS[runner]
     checked = check(tmp_path, "--", *command, project=PROJECT, command=("trizone", "run", "--check"))
     assert checked.findings() == marked("shop.js", project=PROJECT), checked.output
     assert next(each for each in checked.report["findings"] if each["kind"] == "lost-reply")["test"].startswith(test)
+
+
+def test_a_module_with_a_helpers_name_is_checked_unless_it_is_excluded(tmp_path):
+    link_packages(tmp_path, "node")
+    shutil.copy(PROJECT / "shop.js", module := tmp_path / "dynamoUtils.js")
+    (tmp_path / "shop.test.js").write_text((PROJECT / "shop.test.js").read_text().replace("shop.js", module.name))
+    (tmp_path / "known.json").write_text('{"rules_version": 3, "findings": []}')  # all that release 0.6.0 saw
+
+    def checked(*options):
+        words = (*options, "--", "node", "--test", "--test-name-pattern=listOnePage", "shop.test.js")
+        return check(tmp_path, *words, project=None, command=("trizone", "run", "--check"))
+
+    for options, code in (((), 1), (("--baseline=known.json",), 0)):
+        found = checked(*options)
+        assert (found.findings(), found.code) == ({(module.name, 22, "short-page")}, code), found.output
+    module.write_text("// trizone: test code\n" + module.read_text())
+    found = checked()
+    assert (found.findings(), found.code, f"get no faults\n  {module.name}\n" in found.output) == (set(), 0, True)
 
 
 TOOLS = (

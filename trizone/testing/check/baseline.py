@@ -7,7 +7,8 @@ vendored botocore, all requests have passed it, so its entry accepts all those o
 
 A report also has the version of its rules, and the sites that it has seen. At such a site, a finding that needs newer
 rules is *deferred*: it is reported, but does not fail the check. Releases 0.4.0 and 0.5.0 did not list the sites that
-passed all their trials, so those count as new.
+passed all their trials, so those count as new. Release 0.6.0 did not see the modules that it took for helpers of tests,
+so under its reports their findings are deferred too.
 
 A run may cover only some tests, and no runner says so reliably. A report that replaces the baseline therefore keeps
 what the run has not reached, as long as the call is still in the source. Such a site keeps its version of the rules.
@@ -20,7 +21,7 @@ from __future__ import annotations
 import json
 import os
 from collections import Counter, defaultdict
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import replace
 from pathlib import Path
 from typing import Any, NamedTuple
@@ -28,7 +29,14 @@ from typing import Any, NamedTuple
 from trizone.cluster.runtime.text_decoding import decode_text, read_limited
 from trizone.testing.check.model import KINDS, CallSite, Kind
 from trizone.testing.check.report import KeptSite
-from trizone.testing.check.rule_versions import FIRST_RULES, RULES_VERSION, SECOND_RULES, version_needed
+from trizone.testing.check.rule_versions import (
+    FIRST_RULES,
+    FOURTH_RULES,
+    RULES_VERSION,
+    SECOND_RULES,
+    THIRD_RULES,
+    version_needed,
+)
 from trizone.testing.check.sources import SourceFiles, is_vendored
 from trizone.testing.check.targets import CallRoute, SiteTarget
 
@@ -69,13 +77,15 @@ class _EarlierReport(NamedTuple):
 
     entries: list[_ListedSite]
     seen: set[_SeenSite]
+    rules_version: int
 
 
 class Baseline:
     """The entries that have no site yet. The constructor raises ValueError for a file that is no report."""
 
     def __init__(self, path: Path | None, root: Path, sources: SourceFiles) -> None:
-        self._entries, self._seen = _read(path) if path else _EarlierReport([], set())
+        self._entries, self._seen, version = _read(path) if path else _EarlierReport([], set(), RULES_VERSION)
+        self._versions = {version, *(each.rules_version for each in self._seen)}
         self._spare: list[_ListedSite] = []  # the entries of equal calls, of which the run has reached only some
         # A file may be relative to the current folder, or to that of the baseline.
         folder = path.parent if path else root
@@ -157,21 +167,39 @@ class Baseline:
                 taken[number] = accepted
         return taken
 
-    def deferred(self, targets: Iterable[SiteTarget], sites: Iterable[CallSite]) -> set[tuple[Kind, CallSite]]:
-        """Return the targets at known sites whose confirmed findings all need newer rules. `sites` are today's."""
-        if all(each.rules_version >= RULES_VERSION for each in self._seen):
+    def deferred(
+        self, targets: Sequence[SiteTarget], sites: Iterable[CallSite], is_guessed_helper: Callable[[str], bool]
+    ) -> set[tuple[Kind, CallSite]]:
+        """Return the targets whose confirmed findings the baseline's rules could not make. `sites` are today's."""
+        if min(self._versions) >= RULES_VERSION:
             return set()
         known = self._known(sites)
-        return {(each.kind, each.site) for each in targets if self._is_deferred(each, known)}
+        routes = (route for target in targets for route in target.routes if route.finding)
+        unseen = self._unseen_places(routes, is_guessed_helper)
+        return {(each.kind, each.site) for each in targets if self._is_deferred(each, known, unseen)}
 
-    def _is_deferred(self, target: SiteTarget, known: dict[CallSite, _SeenSite]) -> bool:
+    def _unseen_places(self, routes: Iterable[CallRoute], is_guessed_helper: Callable[[str], bool]) -> set[CallSite]:
+        """Return the routes' lines in modules that release 0.6.0 has left out of this baseline."""
+        if THIRD_RULES not in self._versions:
+            return set()
+        newer = (each for each in self._seen if each.rules_version >= THIRD_RULES)
+        checked = {file for each in newer for file in self._files[each.site.file]}
+        pairs = (pair for route in routes for pair in zip(route.places, route.executed, strict=True))
+        unlisted = ((place, executed) for place, executed in pairs if place.file and place.file not in checked)
+        return {place for place, executed in unlisted if is_guessed_helper(executed.file)}
+
+    def _is_deferred(self, target: SiteTarget, known: dict[CallSite, _SeenSite], unseen: set[CallSite]) -> bool:
         confirmed = {each: each.finding for each in target.routes if each.finding and each.finding.verdict.is_confirmed}
         for route, finding in confirmed.items():
+            if not unseen.isdisjoint(route.places[: route.depth + 1]):
+                continue
             # The first rules named the request's own line, even in a wrapper.
             own, blamed = (known[each].rules_version if each in known else 0 for each in (route.places[0], target.site))
             if own != FIRST_RULES and blamed <= FIRST_RULES:
                 return False
-            if version_needed(finding) <= (blamed if blamed > FIRST_RULES else own):
+            # A caller that counted as a test now joins the requests that it leads to into one call of the application.
+            needed = version_needed(finding) if unseen.isdisjoint(route.places) else FOURTH_RULES
+            if needed <= (blamed if blamed > FIRST_RULES else own):
                 return False
         return bool(confirmed)
 
@@ -245,7 +273,7 @@ def _distance(entry: _ListedSite, route: CallRoute, site: CallSite) -> tuple[boo
 def _read(path: Path) -> _EarlierReport:
     try:
         report = json.loads(decode_text(read_limited(path)))
-        return _EarlierReport(_entries_of(report), set(_seen_in(report)))
+        return _EarlierReport(_entries_of(report), set(_seen_in(report)), _rules_version_of(report))
     except OSError as error:
         raise ValueError(f"The baseline {path} cannot be read: {error.strerror}.") from None
     except (ValueError, RecursionError) as error:

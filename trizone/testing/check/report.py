@@ -47,6 +47,8 @@ class CheckReport(NamedTuple):
     """The findings that do not fail the check, because the baseline's older rules could not make them."""
     other_sites: Sequence[CallSite]
     """The sites to whose requests, in these tests, none of the behaviours applies."""
+    left_out: Sequence[str]
+    """The modules outside the tests' folders that are not checked, because they count as test code."""
     kinds: Sequence[Kind]
     """The behaviours that this check can try."""
     reruns: int
@@ -142,6 +144,9 @@ def _not_exercised_lines(report: CheckReport, *, is_selection: bool) -> Iterator
     for reason, sites in groups:
         yield f"not exercised: {reason}"
         yield from _wrapped("  ", _listed(sites, NOT_EXERCISED_MAX))
+    if report.left_out:
+        yield "left out: these modules count as test code, so their requests get no faults"
+        yield from _wrapped("  ", ", ".join(report.left_out))
     seen = {each.kind for each in report.targets} | {kind for kind, _ in report.accepted}
     unseen = [kind for kind in report.kinds if kind not in seen]
     if unseen and report.is_complete and not is_selection:

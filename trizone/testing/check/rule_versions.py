@@ -15,7 +15,9 @@ FIRST_RULES: Final = 1
 SECOND_RULES: Final = 2
 """Those of release 0.5.0."""
 THIRD_RULES: Final = 3
-"""Those of release 0.6.0."""
+"""Those of release 0.6.0. Only they leave out the modules that `guessed_helpers.py` finds."""
+FOURTH_RULES: Final = 4
+"""Those of release 0.7.0."""
 
 
 class AddedRule(NamedTuple):
@@ -40,7 +42,7 @@ ADDED_RULES: Final = (
     AddedRule(THIRD_RULES, lambda finding: finding.trial.is_at_limit),
 )
 """Races came with the second rules too. Those are not listed, because they fail only a check that asks for that."""
-RULES_VERSION: Final = max(each.version for each in ADDED_RULES)
+RULES_VERSION: Final = FOURTH_RULES
 
 
 def version_needed(finding: SiteFinding) -> int:

@@ -13,12 +13,15 @@ import json
 import os
 import re
 from collections.abc import Callable, Iterable, Iterator
+from functools import cache
 from pathlib import Path
 from typing import Final, NamedTuple
 
 from trizone.testing.check.baseline import Baseline
+from trizone.testing.check.guessed_helpers import GuessedHelpers
 from trizone.testing.check.kinds.registry import FINDING_KINDS
 from trizone.testing.check.model import KINDS, CallSite, Kind, Trial
+from trizone.testing.check.project_modules import ProjectModules
 from trizone.testing.check.report import CheckReport, KeptSite, json_form, text_lines
 from trizone.testing.check.sarif import sarif_form
 from trizone.testing.check.search import Runner, TrialSearch
@@ -61,6 +64,13 @@ class CheckSession:
         self._commented: list[CallRoute] = []
         self._request_lines: set[str] = set()
         self._warnings: list[str] = []
+        self._left_out: Callable[[], list[str]] = list
+        self._is_guessed_helper: Callable[[str], bool] = lambda _: False
+
+    def use_modules(self, modules: ProjectModules, left_out: Callable[[], list[str]]) -> None:
+        """Take the project's modules, and a function that lists those which the summary must name as unchecked."""
+        self._left_out = left_out
+        self._is_guessed_helper = cache(GuessedHelpers(modules).is_helper)
 
     def run(self, runner: Runner, on_progress: Callable[[int, int], None]) -> None:
         """Check the sites that are selected and not accepted."""
@@ -88,9 +98,10 @@ class CheckSession:
         return CheckReport(
             targets=targets,
             sites=sites,
-            deferred=self._baseline.deferred(targets, sites),
+            deferred=self._baseline.deferred(targets, sites, self._is_guessed_helper),
             accepted=list(dict.fromkeys((route.kind, site) for route, site in accepted.items())),
             other_sites=sorted(others),
+            left_out=sorted(set(self._left_out())),
             kinds=[each for each in KINDS if each != "race" or self.options.is_pytest],
             reruns=self.search.reruns,
             is_complete=self.search.is_finished,

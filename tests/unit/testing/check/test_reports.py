@@ -1,11 +1,13 @@
 """Which line a report names, what accepts or selects that line, and how the findings are ordered and exported."""
 
 import json
+import re
 
 import pytest
 
 from trizone.testing.check import rule_versions
 from trizone.testing.check.model import CallSite, Exchange, Origin, RecordedRun, SourceLine
+from trizone.testing.check.project_modules import PYTHON_SUFFIXES, ProjectModules
 from trizone.testing.check.search import Runner
 from trizone.testing.check.session import CheckOptions, CheckSession
 
@@ -32,6 +34,8 @@ def run_of(stack, behaviour, is_disturbed):
 def checked(folder, *programs, **options):
     """Check one test for each pair of a stack and a behaviour. Return the JSON report, with the text added."""
     session = CheckSession(CheckOptions(folder, folder / "report.json", **options))
+    modules = ProjectModules(folder, PYTHON_SUFFIXES, lambda file: file.startswith("test_"))
+    session.use_modules(modules, modules.excluded)
     for number, program in enumerate(programs):
         session.search.learn(str(number), run_of(*program, False), is_comparable=True)
     runner = Runner(lambda plan: {test: run_of(*programs[int(test)], plan[test]) for test in plan}, 1, 3, 2)
@@ -199,6 +203,39 @@ def test_a_deferred_finding_is_a_warning_until_the_baseline_is_renewed(tmp_path,
     assert json.loads((tmp_path / "sarif").read_text())["runs"][0]["results"][0]["level"] == "warning"
     report = checked(tmp_path, at(1), at(2), baseline=known)
     assert (places(report, "accepted"), places(report), report["failed"]) == (["app.py:1"], ["app.py:2"], True)
+
+
+IN_HELPER, FROM_HELPER = SourceLine("db_utils.py", 1, ""), SourceLine("db_utils.py", 2, "")
+IN_APP, NEW_IN_APP = SourceLine("app.py", 1, ""), SourceLine("app.py", 2, "new")
+
+
+@pytest.mark.parametrize(
+    ("version", "seen", "stack", "fails"),
+    [
+        pytest.param(3, [], [IN_HELPER], False, id="no site was left"),
+        pytest.param(3, [IN_APP], [IN_HELPER], False, id="its own request"),
+        pytest.param(3, [WRAPPER], [WRAPPER, FROM_HELPER], False, id="its request through a wrapper"),
+        pytest.param(3, [IN_APP], [IN_APP, FROM_HELPER], False, id="its call of a known site"),
+        pytest.param(3, [IN_APP], [NEW_IN_APP, FROM_HELPER], True, id="its call of a new site"),
+        pytest.param(3, [IN_APP], [IN_APP], True, id="another module"),
+        pytest.param(3, [FROM_HELPER], [IN_HELPER], True, id="the baseline has checked it"),
+        pytest.param(2, [IN_APP], [IN_HELPER], True, id="a baseline of 0.5.0"),
+        pytest.param(4, [IN_APP], [IN_HELPER], True, id="a renewed baseline"),
+    ],
+)
+def test_findings_of_a_guessed_helper_are_deferred_only_under_0_6_0(tmp_path, version, seen, stack, fails):
+    save(tmp_path / "test_it.py", "import db_utils")
+    sites = [each._asdict() | {"operation": "UpdateItem"} for each in seen]
+    known = save(tmp_path / "known.json", json.dumps({"rules_version": version, "findings": [], "sites": sites}))
+    report = checked(tmp_path, (stack, "doubles"), baseline=known)
+    assert ([each["deferred"] for each in report["findings"]], report["failed"]) == ([not fails], fails)
+
+
+def test_the_summary_names_every_excluded_module(tmp_path):
+    names = [f"seed_{number:02}.py" for number in range(30)]
+    for name in (*names, "test_it.py"):
+        save(tmp_path / name, "# trizone: test code")
+    assert re.findall(r"\w+\.py\b(?!:)", checked(tmp_path, at(1, "is safe"))["text"]) == names
 
 
 @pytest.mark.parametrize(("members", "fails"), [({}, False), ({"complete": True}, True)])

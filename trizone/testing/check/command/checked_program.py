@@ -93,6 +93,7 @@ async def check_program(
         with temporary_folder() as folder:
             environment = program_environment(command, folder, started.endpoint, options.region)
             program = _Program(command, environment, front, stop, folder, session.options.root)
+            session.use_modules(program.modules, program.modules.excluded)
             refused: list[str] = []
             with suppress(_InterruptedError):
                 code, runs = await program.first_run()
@@ -135,6 +136,7 @@ class _Program:
         self._stop = stop
         self._folder = folder
         self._hook = NodeHook(folder / "hook", root, environment)
+        self.modules = self._hook.modules
         self._monitor = Monitor(is_for_pytest=False)
         front.pass_on = self._monitor.handle
         self._usual_s: float | None = None  # the duration of the first run

@@ -14,8 +14,8 @@ from typing import Final, Literal
 
 import msgspec
 
-from trizone.testing.check.helper_modules import JAVASCRIPT, HelperModules
 from trizone.testing.check.model import Exchange
+from trizone.testing.check.project_modules import JAVASCRIPT_SUFFIXES, ProjectModules
 from trizone.testing.check.write_journal import COPY_BYTES_MAX, UNGUARDED_FOLDERS, WriteJournal, project_folders
 from trizone.toolkit.local.aws_environment import (
     DUMMY_KEY,
@@ -66,7 +66,7 @@ class NodeHook:
         self._folder = folder
         self._root = root
         self.journal = WriteJournal(folder / "journal", project_folders(root))
-        self._helpers = HelperModules(root, JAVASCRIPT, lambda file: bool(_TEST_CODE.search(file))).helpers()
+        self.modules = ProjectModules(root, JAVASCRIPT_SUFFIXES, lambda file: bool(_TEST_CODE.search(file)))
         self._events = folder / "events"
         self._shims = folder / "bin"
         self._shims.mkdir(parents=True)
@@ -95,7 +95,7 @@ class NodeHook:
                 "unguardedNames": sorted(UNGUARDED_FOLDERS),
             },
             "testCode": _TEST_CODE.pattern,
-            "helpers": self._helpers,
+            "excluded": self.modules.excluded(),
             "planned": planned,
             "isRerun": is_rerun,
             "hidesFailures": hides_failures,

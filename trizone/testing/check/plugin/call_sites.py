@@ -16,8 +16,8 @@ from pathlib import Path
 from types import CodeType, FrameType
 from typing import Final, Literal, NamedTuple
 
-from trizone.testing.check.helper_modules import PYTHON, HelperModules
 from trizone.testing.check.model import CALLERS_MAX, SourceLine
+from trizone.testing.check.project_modules import PYTHON_SUFFIXES, ProjectModules
 from trizone.testing.check.sources import is_vendored
 
 TEST_FOLDERS: Final = frozenset(("test", "tests", "testing", "__tests__"))
@@ -51,7 +51,12 @@ class CallSites:
         self.test_files: set[str] = set()
         self._root = root
         self._files: dict[str, SourceFile] = {}
-        self._helpers = HelperModules(root, PYTHON, self._is_test)
+        self.modules = ProjectModules(root, PYTHON_SUFFIXES, self._is_test)
+
+    def left_out(self) -> list[str]:
+        """Return the modules on the stacks so far that count as test code only for their comment or their name."""
+        tests = [each.name for each in list(self._files.values()) if each.role == "test"]  # a thread may add one
+        return [each for each in tests if not self._is_in_suite(each) and Path(each).name != "conftest.py"]
 
     def callers(self, frame: FrameType | None) -> tuple[list[CallerFrame], bool]:
         """Return the application's frames, outermost first, and whether test code has called the outermost.
@@ -111,15 +116,17 @@ class CallSites:
         if is_vendored(path, self._root):
             return SourceFile("library")
         name = os.path.relpath(path, self._root)
-        return SourceFile("test" if self._is_test(name) or self._helpers.is_helper(name) else "application", name)
+        return SourceFile("test" if self._is_test(name) or self.modules.is_excluded(name) else "application", name)
 
     def _is_test(self, name: str) -> bool:
         """Return whether pytest has collected the file with this relative path, or its name or folder is a test's."""
+        return self._is_in_suite(name) or bool(_TEST_FILE.fullmatch(Path(name).name))
+
+    def _is_in_suite(self, name: str) -> bool:
+        """Return whether pytest has collected the file with this relative path, or it lies in a folder of tests."""
         path = Path(os.path.normpath(self._root / name))
         folders = (self._root.name, *Path(name).parts[:-1]) if path.is_relative_to(self._root) else Path(name).parts
-        return bool(
-            str(path) in self.test_files or _TEST_FILE.fullmatch(path.name) or TEST_FOLDERS.intersection(folders)
-        )
+        return str(path) in self.test_files or not TEST_FOLDERS.isdisjoint(folders)
 
 
 def stack_of(callers: list[CallerFrame]) -> tuple[SourceLine, ...]:

@@ -46,7 +46,7 @@ DOTS_PER_LINE: Final = 60
 SLIPS: Final = (KeyError, IndexError, TypeError, AttributeError, StopIteration, UnboundLocalError, ZeroDivisionError)
 """The exceptions that code seldom raises on purpose."""
 NO_SITES: Final = (
-    "Warning: the application made no request that could be checked. Requests of tests, of their fixtures and helpers, "
+    "Warning: the application made no request that could be checked. Requests of tests, of their fixtures, "
     "and of code in folders named test or tests are never disturbed."
 )
 ENDED_EARLY: Final = "Nothing was checked, because the first run of the tests has ended early."
@@ -106,6 +106,7 @@ class CheckPlugin:
         self._run = run
         self._session = session
         self._sites = CallSites(session.options.root)
+        session.use_modules(self._sites.modules, self._sites.left_out)
         self._origins = Origins(self._sites, run.patches)
         self._watchdog = Watchdog(self._sites)
         run.label_requests(self._origins.header)

@@ -7,7 +7,7 @@ const { settings } = require("./channel.cjs");
 const { currentTest } = require("./tests.cjs");
 
 const TEST_CODE = new RegExp(settings.testCode);
-const HELPERS = new Set(settings.helpers);
+const EXCLUDED = new Set(settings.excluded);
 const FRAME = /^\s*at (?:async )?(?:(.*?) \()?((?:file:\/\/)?\/.*?):(\d+):(\d+)\)?$/;
 const FRAMES_MAX = 200;
 const STACKS_MAX = 10_000;
@@ -59,7 +59,7 @@ function parsedStack(raw, text, testFile) {
     const [, name = "", place = "", line, column] = FRAME.exec(described) ?? [];
     if (!isOwnFile(place)) continue;
     const file = path.relative(settings.root, place.startsWith("file:") ? fileURLToPath(place) : place);
-    const isTest = tests.length || file === testFile || TEST_CODE.test(file) || HELPERS.has(file);
+    const isTest = tests.length || file === testFile || TEST_CODE.test(file) || EXCLUDED.has(file);
     const [own, caller] = raw.slice(index, index + 2);
     (isTest ? tests : application).push({
       file,

@@ -1,8 +1,9 @@
-"""Which modules among the application's files count as helpers of its tests."""
+"""Which modules among the application's files release 0.6.0 took for helpers of its tests."""
 
 import pytest
 
-from trizone.testing.check.helper_modules import JAVASCRIPT, PYTHON, HelperModules
+from trizone.testing.check.guessed_helpers import GuessedHelpers
+from trizone.testing.check.project_modules import JAVASCRIPT_SUFFIXES, PYTHON_SUFFIXES, ProjectModules
 
 PYTHON_PROJECTS = {
     "a name that says so": (
@@ -89,13 +90,14 @@ JAVASCRIPT_PROJECTS = {
 
 
 @pytest.mark.parametrize(
-    ("language", "files", "count"),
-    [pytest.param(PYTHON, *each, id=f"Python: {name}") for name, each in PYTHON_PROJECTS.items()]
-    + [pytest.param(JAVASCRIPT, *each, id=f"JavaScript: {name}") for name, each in JAVASCRIPT_PROJECTS.items()],
+    ("suffixes", "files", "count"),
+    [pytest.param(PYTHON_SUFFIXES, *each, id=f"Python: {name}") for name, each in PYTHON_PROJECTS.items()]
+    + [pytest.param(JAVASCRIPT_SUFFIXES, *each, id=f"JS: {name}") for name, each in JAVASCRIPT_PROJECTS.items()],
 )
-def test_exactly_the_first_files_are_helpers(tmp_path, language, files, count):
+def test_exactly_the_first_files_are_helpers(tmp_path, suffixes, files, count):
     for name, text in files.items():
         (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
         (tmp_path / name).write_text(text)
-    modules = HelperModules(tmp_path, language, lambda file: file.startswith("test_"))
-    assert set(modules.helpers()) == set(list(files)[:count])
+    modules = ProjectModules(tmp_path, suffixes, lambda file: file.startswith("test_"))
+    others = [each for each in files if not modules.is_test(each)]
+    assert list(filter(GuessedHelpers(modules).is_helper, others)) == list(files)[:count]

@@ -1,14 +1,14 @@
-"""Finds the helpers of tests that lie among the application's files, in Python and in JavaScript.
+"""Finds the modules that release 0.6.0 took for helpers of tests, and so did not check.
 
-Their requests get no faults. In a test suite, the application's entry points are often imported only by tests too, so
-that alone does not make a helper. A module is one if any of these holds:
+A baseline of that release knows none of their sites, so their findings are deferred. These rules must not change.
+A module was a helper if any of these held:
 
 - It has the comment "trizone: test code".
 - Its name or folder says so, as `testutils` does.
 - A test imports it and only test code does, no test is named after it, and it is no entry point. It must also import a
   test framework, or have a name or folder such as `helpers` or `factories`.
 
-The comment "trizone: application code" overrides the last two.
+The comment "trizone: application code" overrode the last two.
 """
 
 from __future__ import annotations
@@ -17,18 +17,13 @@ import ast
 import os
 import re
 import warnings
-from collections.abc import Callable, Iterator
-from contextlib import suppress
+from collections.abc import Iterator
 from functools import cache, cached_property
-from io import FileIO  # a running test may have replaced `open`
-from itertools import islice
-from pathlib import Path, PurePath
+from pathlib import PurePath
 from typing import Final, NamedTuple
 
-from trizone.cluster.runtime.text_decoding import read_limited
-from trizone.testing.check.sources import FOLDERS_MAX
+from trizone.testing.check.project_modules import JAVASCRIPT_SUFFIXES, PYTHON_SUFFIXES, ProjectModules
 
-_COMMENT: Final = re.compile(r"^\s*(?:#|//|/\*)\s*trizone:\s*(test|application) code\b", re.MULTILINE)
 _HELPER_NAME: Final = re.compile(
     r"(?:^|-)(?:test|tests|testing|spec|e2e)-?(?:util|utilities|helper|support|kit|lib|tool|fixture|setup|harness)s?(?:-|$)"
     r"|^(?:jest|vitest|mocha)-(?:global-?)?(?:setup|teardown)$|^setup-?tests?$"
@@ -52,9 +47,7 @@ _FRAMEWORKS: Final = frozenset(
     )
 )
 _SPECIFIER: Final = re.compile(r"""\b(?:from|import|require)\s*\(?\s*["']([^"'\n]+)["']""")
-_NO_SOURCES: Final = frozenset(("node_modules", "site-packages", "__pycache__"))
 _PACKAGE_FILES: Final = ("index", "__init__")
-_JAVASCRIPT_SUFFIXES: Final = (".js", ".cjs", ".mjs", ".jsx", ".ts", ".cts", ".mts", ".tsx")
 
 
 class _ModulePath(NamedTuple):
@@ -68,35 +61,24 @@ class _ModulePath(NamedTuple):
         return module == self.parts or (not self.is_from_root and module[-len(self.parts) :] == self.parts)
 
 
-class Language(NamedTuple):
-    """The suffixes of a language's files, and a function that gives a file's imports from its path and text."""
+class GuessedHelpers:
+    """The guesses of release 0.6.0 about a project's modules."""
 
-    suffixes: tuple[str, ...]
-    imports: Callable[[str, str], Iterator[_ModulePath]]
-
-
-class HelperModules:
-    """The files of one language below `root`, by their relative paths. `is_test` knows the tests themselves."""
-
-    def __init__(self, root: Path, language: Language, is_test: Callable[[str], bool]) -> None:
-        self._root = root
-        self._language = language
-        self._is_test = is_test
-        self._text = cache(self._read)
-        self._imports = cache(lambda file: list(language.imports(file, self._text(file))))
+    def __init__(self, modules: ProjectModules) -> None:
+        imports = _python_imports if modules.suffixes == PYTHON_SUFFIXES else _javascript_imports
+        self._modules = modules
+        self._is_test = modules.is_test
+        self._text = modules.text
+        self._imports = cache(lambda file: list(imports(file, self._text(file))))
 
     def is_helper(self, file: str) -> bool:
-        """Return whether a file that is no test belongs to the tests all the same."""
+        """Return whether a file that is no test counted as test code all the same."""
         return self._is_helper(file, {file}) and (self._is_declared(file) or self._is_used_by_a_test(file, {file}))
-
-    def helpers(self) -> list[str]:
-        """Return all such files."""
-        return [each for each in self._files if not self._is_test(each) and self.is_helper(each)]
 
     def _is_helper(self, file: str, seen: set[str]) -> bool:
         """Decide for one file. The importers in `seen` are being decided too, and so are not asked again."""
-        if comment := _COMMENT.search(self._text(file)):
-            return comment[1] == "test"
+        if role := self._modules.declared_role(file):
+            return role == "test"
         module = _module_of(file)
         names = ["-".join(_words(each)) for each in module]
         if self._is_declared(file):
@@ -115,7 +97,7 @@ class HelperModules:
         """Return whether a comment or the beginning of a name says that it serves tests, whoever imports it."""
         module = _module_of(file)
         is_named = any(_HELPER_NAME.match("-".join(_words(each))) for each in module)
-        return is_named or bool(_HELPER_FOLDERS.intersection(module) or _COMMENT.search(self._text(file)))
+        return is_named or bool(_HELPER_FOLDERS.intersection(module) or self._modules.declared_role(file))
 
     def _is_used_by_a_test(self, file: str, seen: set[str]) -> bool:
         """Return whether a chain of imports leads to it from test code. Without one, an import may have been missed."""
@@ -132,29 +114,15 @@ class HelperModules:
         return any(not each.is_from_root and each.parts[0] in _FRAMEWORKS for each in self._imports(file))
 
     def _importers(self, module: tuple[str, ...]) -> Iterator[str]:
-        mentioning = (each for each in self._files if module[-1] in self._text(each))
+        mentioning = (each for each in self._modules.files if module[-1] in self._text(each))
         return (each for each in mentioning if any(named.may_name(module) for named in self._imports(each)))
 
     @cached_property
     def _tested_names(self) -> set[tuple[str, ...]]:
         """The words in the names of test files, without those such as "test"."""
-        names = (_words(PurePath(each).stem) for each in self._files if self._is_test(each))
+        names = (_words(PurePath(each).stem) for each in self._modules.files if self._is_test(each))
         tests = (each for each in names if _TEST_WORDS.intersection(each))
         return {tuple(word for word in each if word not in _TEST_WORDS) for each in tests}
-
-    @cached_property
-    def _files(self) -> list[str]:
-        files: list[str] = []
-        for folder, subfolders, names in islice(os.walk(self._root), FOLDERS_MAX):
-            subfolders[:] = [each for each in subfolders if each not in _NO_SOURCES and not each.startswith(".")]
-            relative = Path(folder).relative_to(self._root)
-            files += [str(relative / name) for name in names if name.endswith(self._language.suffixes)]
-        return files
-
-    def _read(self, file: str) -> str:
-        with suppress(OSError, ValueError), FileIO(self._root / file) as source:
-            return read_limited(source).decode(errors="replace")
-        return ""
 
 
 def _suggests_a_helper(names: list[str]) -> bool:
@@ -172,7 +140,7 @@ def _words(name: str) -> tuple[str, ...]:
 def _module_of(path: str) -> tuple[str, ...]:
     """Return the parts of the path by which a file is imported."""
     file = PurePath(path)
-    parts = (file.with_suffix("") if file.suffix in (".py", *_JAVASCRIPT_SUFFIXES) else file).parts
+    parts = (file.with_suffix("") if file.suffix in (".py", *JAVASCRIPT_SUFFIXES) else file).parts
     return parts[:-1] if len(parts) > 1 and parts[-1] in _PACKAGE_FILES else parts
 
 
@@ -201,7 +169,3 @@ def _javascript_imports(file: str, text: str) -> Iterator[_ModulePath]:
         elif parts := _module_of(specifier):
             yield _ModulePath(parts)
             yield _ModulePath(parts[1:] or (parts[0].lstrip("@~#$"),))
-
-
-PYTHON: Final = Language((".py",), _python_imports)
-JAVASCRIPT: Final = Language(_JAVASCRIPT_SUFFIXES, _javascript_imports)
