@@ -2,6 +2,7 @@
 
 import base64
 import json
+import re
 import shutil
 import subprocess
 import time
@@ -97,11 +98,17 @@ def mount(pod, objects, root):
         )
 
 
+def expanded(text, variables):
+    """Apply the rule of Kubernetes' API reference for `env`, `args` and `command`: $$ is $, and $(NAME) a variable."""
+    return re.sub(
+        r"\$\$|\$\(([^)]*)\)", lambda found: "$" if found[0] == "$$" else variables.get(found[1], found[0]), text
+    )
+
+
 def settings_of(role, pod, cluster_id="c1"):
-    environment = {
-        each["name"]: each.get("value", "from-the-pod").replace("$(POD_NAME)", f"db-{role}-1-0")
-        for each in pod["containers"][0]["env"]
-    }
+    environment = {"POD_NAME": f"db-{role}-1-0"}
+    for each in pod["containers"][0]["env"]:
+        environment.setdefault(each["name"], expanded(each.get("value", "from-the-pod"), environment))
     return read_settings(KINDS[role], [], {"TRIZONE_CLUSTER_ID": cluster_id, **environment})
 
 
@@ -123,6 +130,15 @@ def test_each_pod_gets_working_secrets_and_no_others(helm, tmp_path):
         else:
             assert not others
             assert [file.name for file in (root / "cluster").iterdir()] == ["cluster.toml"]
+
+
+def test_dollar_signs_in_settings_reach_the_process_unchanged(helm):
+    text = "a$$b$(POD_NAME)$$(POD_NAME)$c$"
+    own = {"settings": {"s3_secret_access_key": text, "page_origins": ["https://a$$b", "https://$(POD_NAME)"]}}
+    pods = dict(pods_in(objects_in(helm(OWN_SECRETS | {"settings": {"s3_access_key_id": text}, "routers": own}))))
+    router = settings_of("router", pods["router"])
+    assert (router.s3_access_key_id, router.s3_secret_access_key, router.name) == (text, text, "db-router-1-0")
+    assert list(router.page_origins) == own["settings"]["page_origins"]
 
 
 @pytest.mark.slow
@@ -198,6 +214,11 @@ def test_without_tls_no_pod_needs_a_certificate(helm):
         ({"settings": {"data": "/tmp"}}, "The chart decides the setting data"),
         ({"backups": {"schedule": "@daily"}}, "needs archive"),
         ({"backups": {"keep": 1001}}, "keep"),
+        # Besides the settings, only these texts reach `env` or `args`, where Kubernetes would expand them.
+        ({"backups": {"maxAge": "$(A)"}}, "maxAge"),
+        ({"clusterDomain": "$(A)"}, "clusterDomain"),
+        ({"zones": ["a", "b", "c$$c"]}, "zones"),
+        ({"routers": {"auth": "$(A)"}}, "auth"),
     ],
 )
 def test_wrong_values_are_refused(helm, values, message):

@@ -61,7 +61,8 @@ https_key: /certs/https-key.pem
       {{- fail (printf "The chart decides the setting %s, so remove it from `settings`." $name) }}
     {{- end }}
     {{- if not (kindIs "invalid" $value) }}
-      {{- $_ := set $settings $name $value }}
+      {{- /* Kubernetes would replace $(NAME) by a variable, and $$ by one dollar sign. */}}
+      {{- $_ := set $settings $name (include "trizone.settingText" $value | replace "$" "$$") }}
     {{- end }}
   {{- end }}
 {{- end -}}
