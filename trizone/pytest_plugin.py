@@ -43,8 +43,10 @@ _OPTIONS = {
     "trizone_check": "like --trizone, and then rerun tests under DynamoDB's documented behaviours to find bugs",
     "trizone_ci": "like --trizone, and hide your AWS credentials, and fail if no request arrives",
 }
-_LENIENT = "trizone_lenient"
-_LENIENT_HELP = "with --trizone, turn the setting strict off, and repair table definitions that only moto accepts"
+_SERVER_OPTIONS = {
+    "trizone_no_strict": "with --trizone, turn the setting strict off, and serve some requests that AWS refuses",
+    "trizone_lenient": "like --trizone-no-strict, and repair table definitions that only moto accepts",
+}
 _CHECK_OPTIONS: dict[str, dict[str, Any]] = {
     "report": {"metavar": "FILE", "help": "write the findings of --trizone-check as JSON"},
     "sarif": {"metavar": "FILE", "help": "write the findings as SARIF, for the lines of a pull request"},
@@ -71,7 +73,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     Args:
         parser: pytest's parser of options.
     """
-    for name, text in (*_OPTIONS.items(), (_LENIENT, _LENIENT_HELP)):
+    for name, text in (_OPTIONS | _SERVER_OPTIONS).items():
         parser.getgroup("trizone").addoption(f"--{name.replace('_', '-')}", action="store_true", help=text)
         parser.addini(name, text, type="bool", default=False)
     for name, details in _CHECK_OPTIONS.items():
@@ -124,8 +126,12 @@ def _redirect_if_asked(config: pytest.Config, arguments: object) -> None:
         from trizone.testing.redirect.pytest_marker import MarkerPlugin
         from trizone.testing.redirect.run import SuiteRun
 
-        is_lenient = getattr(arguments, _LENIENT, False) or config.getini(_LENIENT)
-        run = SuiteRun(lenient=bool(is_lenient), for_ci="trizone_ci" in enabled)
+        chosen = {name for name in _SERVER_OPTIONS if getattr(arguments, name, False) or config.getini(name)}
+        run = SuiteRun(
+            strict="trizone_no_strict" not in chosen,
+            lenient="trizone_lenient" in chosen,
+            for_ci="trizone_ci" in enabled,
+        )
         config.add_cleanup(run.close)
         plugin = pytest_hooks.SuitePlugin(run, _seed, resets="trizone_reset" in enabled)
         config.stash[pytest_hooks.PLUGIN] = plugin

@@ -18,7 +18,7 @@ from botocore.config import Config
 from botocore.exceptions import ClientError, ConnectionClosedError
 
 from tests.integration.regions.calls import EAST, WEST, create, get
-from tests.support.launching import called, pids_of, running
+from tests.support.launching import called, pids_of, running, status_of
 from trizone import Cluster
 
 pytestmark = pytest.mark.extended
@@ -124,6 +124,25 @@ def post(endpoint, region, operation, body, headers=()):
         connection.request("POST", "/", body, headers)
         response = connection.getresponse()
         return response.status, response.read()
+
+
+def assert_the_port_decides(first, second):
+    """Check that a client reaches the region of its endpoint, whichever it signs for, as it did up to 0.5.0."""
+    name = create(client(first, WEST))
+    assert (tables(first, EAST), tables(first, WEST)) == ([name], [name])
+    assert (tables(second, EAST), tables(second, WEST)) == ([], [])
+
+
+def test_a_cluster_forwards_nothing_with_the_setting_off():
+    with Cluster(other_regions=[WEST], settings={"forward_regions": "off"}) as cluster:
+        assert_the_port_decides(cluster.endpoint, cluster.endpoint_in(WEST))
+
+
+@pytest.mark.slow
+@pytest.mark.timeout(240)
+def test_a_new_folder_forwards_nothing_with_the_setting_off(tmp_path):
+    with running("--regions", NAMES, "--port", "0", "--data", str(tmp_path), "--set", "forward_regions=off") as up:
+        assert_the_port_decides(up.endpoint(), status_of(tmp_path / WEST)["endpoint"])
 
 
 def only(region, data, *options):

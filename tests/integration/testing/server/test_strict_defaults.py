@@ -32,8 +32,9 @@ slow = pytest.mark.slow
         pytest.param([*PYTEST, "-s"], FIXTURES, ["lenient"] * 2, marks=slow),
         pytest.param(["trizone.unittest"], CASE, ["strict"], marks=slow),
         pytest.param(["trizone.unittest", "--trizone-lenient"], CASE, ["lenient"], marks=slow),
+        pytest.param([*PYTEST, "-s", "--trizone", "--trizone-no-strict"], FIXTURES + CASE, ["lenient"] * 3, marks=slow),
     ],
-    ids=range(6),
+    ids=range(7),
 )
 def test_python_suites(tmp_path, words, tests, expected):
     (tmp_path / "test_probe.py").write_text(PROBE + tests)
