@@ -148,6 +148,8 @@ class Gateway:
         handler = RequestHandler(self, received, self.clock.boottime(), respond)
         if received.waited:  # time in the router's queues counts towards the request's timeout
             self.executor.clients.shorten(request_id, self.clock.boottime() + self._timeout_s - received.waited)
+        if received.is_abandoned:  # before it had an id
+            self.abandon(received)
         try:
             operation = self.targets.get(received.headers.get(b"x-amz-target", b""))
             # The JSON APIs are found by this header. Any other request is offered to each API's protocol.
@@ -302,9 +304,9 @@ class Gateway:
         respond(next(protocols, FALLBACK_PROTOCOL).encode_error(error, next(self._request_ids), self.arns))
 
     def abandon(self, received: HttpRequest) -> None:
-        """Give up the reads and single writes of an unanswered request whose client has gone.
+        """Give up the reads and writes of items for an unanswered request whose client has gone.
 
-        A batch or transaction goes on, since it may be half done.
+        A transaction that has begun goes on, and so does a change of a table or stack.
         """
         if received.request_id and not received.is_answered:
             self.executor.clients.abandon(received.request_id)

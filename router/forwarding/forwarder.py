@@ -51,14 +51,14 @@ class RegionForwarder:
 
     def handle(self, request: HttpRequest, respond: Respond) -> None:
         """Forward a request whose turn has come. `respond` is called exactly once."""
-        if request.is_refused:
+        if request.is_refused or request.is_abandoned:
             self._refuse(request, respond, overloaded(may_have_written=may_be_retry(request.headers)))
             return
         task = self._tasks[id(request)] = start(partial(self._forward, request))
         task.add_done_callback(partial(self._finish, request, respond))
 
     def abandon(self, request: HttpRequest) -> None:
-        """Close the request's connection, if it has one, so that the region sees that the client has gone."""
+        """Reset the request's connection, if it has one, so that the region sees that the client has gone."""
         if task := self._tasks.get(id(request)):
             task.cancel()
 

@@ -96,7 +96,9 @@ class IndexWaitingExecutor(Executor):
             cpu=cpu,
         )
         self.index_waits = IndexReadGate(self, clock, settings)
-        self._journals = JournalCalls(transport, clock, settings, partial(Executor.submit, self), lambda: self.topology)
+        self._journals = JournalCalls(
+            transport, clock, settings, partial(Executor.submit, self), lambda: self.topology, self.clients
+        )
 
     def submit(self, call: Call, done: Done) -> None:
         """Start a call as `Executor.submit` does, with three additions.

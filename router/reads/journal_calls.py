@@ -5,11 +5,13 @@ process, the *owner*, serves it. A *barrier* is a request without a write, which
 applied all writes that were acknowledged before it.
 
 A write is sent once. If the stream breaks before the reply, its outcome is unknown. A read first waits for a barrier,
-which is sent again freely, and then goes to its partition as any other.
+which is sent again freely, and then goes to its partition as any other. Once a client has gone, its requests are not
+sent any more, and the owner is told to cancel those that it has.
 """
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Callable
 from dataclasses import dataclass
 from functools import partial
@@ -22,7 +24,8 @@ from trizone.cluster.failures import error_of, failed_action
 from trizone.cluster.net.owner_stream import OwnerStream
 from trizone.cluster.net.transport import Transport
 from trizone.cluster.requests.call import Call
-from trizone.cluster.requests.executor import OUTSTANDING_MAX, REQUEST_TIMEOUT_MAX_S, Done
+from trizone.cluster.requests.deadlines import ClientDeadlines, client_has_gone
+from trizone.cluster.requests.executor import OUTSTANDING_MAX, REQUEST_TIMEOUT_MAX_S, TICK_INTERVAL_S, Done
 from trizone.cluster.requests.writes import PlainPut
 from trizone.cluster.runtime.clock import Clock
 from trizone.cluster.runtime.tasks import Tasks
@@ -48,6 +51,7 @@ class _Pending:
     request: regions_pb2.StrongRequest
     answer: _Answer
     deadline: float
+    request_id: str  # of the HTTP request
     sent: bool = False
 
 
@@ -61,7 +65,11 @@ class JournalCalls:
         settings: RouterSettings,
         submit: Callable[[Call, Done], None],
         topology: Callable[[], Topology],
+        clients: ClientDeadlines,
     ) -> None:
+        self._clients = clients
+        clients.on_departure = self._client_departed
+        self._departures_timer: asyncio.TimerHandle | None = None
         self._topology = topology
         self._clock = clock
         self._settings = settings
@@ -127,6 +135,8 @@ class JournalCalls:
         known = self._results.get(key, self._older_results.get(key))
         if known is not None:
             answer(storage_pb2.ActionResult.FromString(known))
+        elif self._clients.has_gone(call.request_id):
+            answer(failed_action(client_has_gone()))
         elif not self._settings.replicators:
             answer(failed_action(unavailable(NO_REPLICATORS)))
         elif len(self._pending) >= OUTSTANDING_MAX:
@@ -141,7 +151,8 @@ class JournalCalls:
                 setback=setback,
             )
             deadline = self._clock.boottime() + min(self._settings.retry_seconds, REQUEST_TIMEOUT_MAX_S)
-            pending = self._pending[request.id] = _Pending(request, partial(self._remember, key, answer), deadline)
+            remember = partial(self._remember, key, answer)
+            pending = self._pending[request.id] = _Pending(request, remember, deadline, call.request_id)
             self._transmit(pending)
             if request.id == 1:  # connect on first use
                 self._tasks.restarting("journal_stream", self._stream.run)
@@ -160,7 +171,7 @@ class JournalCalls:
 
     def _transmit(self, pending: _Pending) -> None:
         """Send the request if an owner is connected. Otherwise `_owner_changed` sends it later."""
-        if (owner := self._stream.owner) is not None:
+        if (owner := self._stream.owner) is not None and not self._clients.has_gone(pending.request_id):
             pending.sent = True
             pending.request.deadline_ms = max(1, int((pending.deadline - self._clock.boottime()) * 1000))
             owner.send(regions_pb2.StrongRequests(requests=[pending.request]).SerializeToString())
@@ -175,6 +186,19 @@ class JournalCalls:
         self._fail([id_ for id_, each in self._pending.items() if each.sent and each.request.HasField("write")])
         for pending in self._pending.values():
             self._transmit(pending)
+
+    def _client_departed(self) -> None:
+        """Look for abandoned requests soon, once for all clients that leave together."""
+        if self._pending and self._departures_timer is None:
+            self._departures_timer = asyncio.get_running_loop().call_later(TICK_INTERVAL_S, self._cancel_abandoned)
+
+    def _cancel_abandoned(self) -> None:
+        """Fail the requests whose clients have gone, and have the owner give up those that were sent."""
+        self._departures_timer = None
+        ids = [id_ for id_, each in self._pending.items() if self._clients.has_gone(each.request_id)]
+        if ids and (owner := self._stream.owner) is not None:
+            owner.send(regions_pb2.StrongRequests(cancelled=ids).SerializeToString())
+        self._fail(ids)
 
     def _fail(self, ids: list[int]) -> None:
         """Answer these requests with an error. For a write that was sent, it says that the outcome is unknown."""

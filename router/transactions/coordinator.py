@@ -13,6 +13,8 @@ it runs two-phase commit. Every part sets intents on its items; if all succeed, 
 parts are notified only once that row is durable. If the coordinator dies, other processes resolve its intents
 (`cluster.settlement`).
 
+A transaction *begins* with its first call to a part. One whose client has gone by then is not run.
+
 In a ledger row, `attempt` is the id of the committed attempt, and empty if none is committed.
 """
 
@@ -27,6 +29,7 @@ import msgspec
 from trizone.cluster import ledger
 from trizone.cluster.ledger import ItemLocation, Row, conflicting_row, ledger_call, row_of
 from trizone.cluster.requests.call import Call, NodeOperation, PartitionSplitError
+from trizone.cluster.requests.deadlines import client_has_gone
 from trizone.cluster.requests.writes import atomic_writes
 from trizone.cluster.settlement import finish
 from trizone.cluster.wire import storage_pb2
@@ -95,6 +98,7 @@ class Coordinator:
         self._identity = identity
         self._has_unique_key = identity.token  # otherwise the key is made unique before the first two-phase attempt
         self._started_at = context.clock.boottime()
+        self._has_begun = False
         self._superseded = 0  # attempts that were refused, or met an expired commit of another attempt
 
     async def run(self) -> Done | Replayed:
@@ -102,8 +106,14 @@ class Coordinator:
 
         Raises ApiError: `TransactionCanceledException`, a mismatch of the token, or a retryable error.
         """
+        self._require_client()
         parts = parts_of(self._members, self._executor.topology)
         return await (self._with_claim if len(parts) == 1 and self._identity.token else self._execute)(parts)
+
+    def _require_client(self) -> None:
+        """Raise ApiError if the client has gone before the transaction has begun."""
+        if not self._has_begun and self._executor.clients.has_gone(self._context.request_id):
+            raise client_has_gone()
 
     async def _execute(self, parts: Sequence[Part[TransactionAction]]) -> Done | Replayed:
         """Make attempts until one has an outcome. A split may turn one part into several."""
@@ -134,7 +144,7 @@ class Coordinator:
         try:
             return await self._execute(parts)
         except ApiError as error:
-            if error.type in _UNWRITTEN:
+            if error.type in _UNWRITTEN or not self._has_begun:
                 await self._release_claim(table)
             raise
 
@@ -171,6 +181,8 @@ class Coordinator:
 
     async def _run_in_partition(self, part: Part[TransactionAction]) -> Done | Replayed:
         """Run a transaction of one part as a single atomic write, without intents. Raises ApiError."""
+        self._require_client()
+        self._has_begun = True
         operation = atomic_writes(
             actions=[member.action for member in part.members],
             transaction=self._identity.transaction if self._identity.token else b"",
@@ -193,6 +205,8 @@ class Coordinator:
         table = await find_ledger(self._context)
         if not self._has_unique_key:
             await self._make_key_unique()
+        self._require_client()
+        self._has_begun = True
         attempt = self._context.random.bytes(16)
         keep_alive = KeepAlive(self._context, table, self._identity.transaction, attempt)
         try:

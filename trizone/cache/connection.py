@@ -35,7 +35,10 @@ Beyond it, one that grows past `SMALL_BYTES` is closed, so that small calls go o
 SMALL_BYTES = 64 << 10
 STALL_S = 30.0
 """How long a client may take to greet, to send the rest of a call, or to read a reply."""
+ABANDONED_WRITE_S = 0.5
+"""A write whose client has gone is then cancelled, which evicts its items and makes the router give it up."""
 
+_ITEM_WRITES = ("PutItem", "UpdateItem", "DeleteItem", "BatchWriteItem")  # a transaction that has begun goes on
 _CALLS_PER_TURN = 64  # then other connections run
 _log = logging.getLogger(__name__)
 
@@ -50,6 +53,7 @@ class DaxConnection(asyncio.Protocol):
         self._cache, self._announce = cache, announce
         self._calls = Calls()
         self._task: asyncio.Task[None] | None = None
+        self._operation = ""  # of the latest task
         self._timer: asyncio.TimerHandle | None = None
         # `_charged` is this connection's share of `cache.buffered`.
         self._charged, self._began = 0, cache.now()
@@ -84,8 +88,11 @@ class DaxConnection(asyncio.Protocol):
         asyncio.get_running_loop().call_soon(self._work)
 
     def connection_lost(self, exc: Exception | None) -> None:  # noqa: ARG002
-        """A call in progress runs to its end, so that the cache learns the outcome of a write."""
+        """Send no further write. One that is under way gets a moment, so that the cache may learn its outcome."""
+        if self._task and self._operation in _ITEM_WRITES and not self._is_lost:
+            asyncio.get_running_loop().call_later(ABANDONED_WRITE_S, self._task.cancel)
         self._is_open, self._is_lost = False, True
+        self._session.has_left = True
         self._settle()
 
     async def close(self) -> None:
@@ -156,6 +163,7 @@ class DaxConnection(asyncio.Protocol):
 
     def _begin(self, operation: str, work: Coroutine[Any, Any, None]) -> asyncio.Task[None]:
         """Start a task whose end resumes `_work`. `operation` labels its errors, and is empty for internal work."""
+        self._operation = operation
         task = asyncio.create_task(work)
         task.add_done_callback(lambda _: self._ended(operation, task))
         return task

@@ -23,6 +23,8 @@ class DaxSession:
         self.told: dict[str, Schema] = {}
         self.is_trusted = False
         """Whether the connection was ever permitted anything."""
+        self.has_left = False
+        """Whether the client has closed the connection."""
         self._backend, self._now, self._address, self._secure = backend, now, address, secure
         self._signature: Signature | None = None
         # By action. Within a transaction, the key starts with the transaction's operation.

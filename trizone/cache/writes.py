@@ -26,7 +26,7 @@ from trizone.cache.wire.keys import read_key, wire_key
 from trizone.cache.wire.requests import Action, Decoder
 from trizone.cache.wire.results import FINAL, DaxError, Encoder, success
 from trizone.cluster.runtime.tasks import start, stop
-from trizone.dynamo.errors import ApiError
+from trizone.dynamo.errors import ApiError, unavailable
 from trizone.dynamo.values import Item, canonical_item
 
 REFRESHES_MAX = 256
@@ -59,7 +59,7 @@ class Writes:
         # The cache needs the new item even if the client does not.
         if kind == "Update" and returns == "NONE":
             request["ReturnValues"] = "ALL_NEW"
-        async with self._writing([target]) as entries:
+        async with self._writing([target], session) as entries:
             response = await self._parts.backend.call(call.operation, request)
             with suppress(ApiError):  # the write stands, and its item is evicted
                 item = await self._updated(target, request, response) if kind == "Update" else _put(request)
@@ -76,7 +76,7 @@ class Writes:
             tables[write.pop("TableName")] = target.table
             request["RequestItems"].setdefault(action.table, []).append({f"{action.kind}Request": write})
         encoder, unprocessed = Encoder(), dict[str, list[bytes | None]]()
-        async with self._writing([target for target, _ in writes], is_atomic=False) as entries:
+        async with self._writing([target for target, _ in writes], session, is_atomic=False) as entries:
             response = await self._parts.backend.call(call.operation, request)
             left = {
                 tables[name].key_of(canonical_item(write.get("Item") or write["Key"]))
@@ -104,7 +104,7 @@ class Writes:
         request = Decoder().options(call.arguments[-1])[0] | {"TransactItems": members}
         changed = [each for action, (each, _) in zip(actions, writes, strict=True) if action.kind != "ConditionCheck"]
         generation = store.generation
-        async with self._writing(changed) as entries:
+        async with self._writing(changed, session) as entries:
             response = await self._parts.transact(call.operation, request, [target.table for target, _ in writes])
             if changed and len(self._refreshes) < REFRESHES_MAX:
                 # Keep reads that are in flight from caching their results, and `_writing` from evicting the old
@@ -140,15 +140,18 @@ class Writes:
 
     @asynccontextmanager
     async def _writing(
-        self, targets: Sequence[_Target], *, is_atomic: bool = True
+        self, targets: Sequence[_Target], session: DaxSession | None = None, *, is_atomic: bool = True
     ) -> AsyncIterator[dict[Key, CacheEntry | None]]:
         """Hold the items, and yield their new entries to fill in. Those left None are evicted.
 
-        If an atomic write is refused, nothing has changed and the old entries stay.
+        If an atomic write is refused, nothing has changed and the old entries stay. Raises ApiError if the client of
+        `session` has gone before its turn, since its write could replace a newer one.
         """
         store = self._parts.store
         entries: dict[Key, CacheEntry | None] = {target.row: None for target in targets}
         async with self._locks.holding(entries):
+            if session is not None and session.has_left:
+                raise unavailable("The client has closed the connection")
             generation = store.generation
             try:
                 yield entries

@@ -11,6 +11,7 @@ import pytest
 
 from tests.support.builders.router import OfflineCatalog, request_context
 from tests.support.fakes.router import partition, table, topology
+from trizone.cluster.requests.deadlines import ClientDeadlines
 from trizone.cluster.requests.writes import PlainPut
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import ApiError
@@ -64,6 +65,7 @@ class PlanExecutor:
     """Hands each call to `node` and keeps it."""
 
     def __init__(self, node: Node) -> None:
+        self.clients = ClientDeadlines()
         self.node = node
         self.topology = TOPOLOGY
         self.calls: list[Call] = []

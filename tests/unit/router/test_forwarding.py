@@ -150,8 +150,8 @@ async def test_the_region_learns_that_the_client_has_gone(start):
         sending = asyncio.create_task(send(url, WEST))
         reader, writer = await accepted.get()
         sending.cancel()
-        await asyncio.wait_for(reader.read(), forwarder.TIMEOUT_S / 2)
-        assert reader.at_eof()
+        with pytest.raises(ConnectionResetError):  # after a mere close, the region would grant a grace time again
+            await asyncio.wait_for(reader.read(), forwarder.TIMEOUT_S / 2)
         writer.close()
 
 

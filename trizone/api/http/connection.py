@@ -489,5 +489,5 @@ def _abandon(server: ConnectionHost, exchanges: Iterable[HttpExchange]) -> None:
     """Notify the server that nobody waits for the unanswered requests among these."""
     for exchange in exchanges:
         if exchange.request is not None:
-            exchange.request.has_left = True
+            exchange.request.has_left = exchange.request.is_abandoned = True
             server.abandon(exchange.request)

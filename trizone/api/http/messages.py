@@ -42,10 +42,11 @@ class HttpRequest(msgspec.Struct):
     secure: bool = False  # it came over HTTPS
     waited: float = 0.0  # seconds spent waiting because of overload
     is_refused: bool = False  # the handler must answer that the server is overloaded
-    has_left: bool = False  # the client has gone
+    has_left: bool = False  # the client has gone, or has at least stopped sending
     request_id: str = ""  # set by the gateway
     release: Callable[[], None] | None = None  # ends a large body's reservation in `buffers.BodyIntake`
     is_answered: bool = False  # its response is finished, but held back
+    is_abandoned: bool = False  # nobody waits for the response: it `has_left`, and any grace time is over
 
     def leave_intake(self) -> None:
         """Release the memory reserved for the body once the request stops waiting, so that another may be read."""

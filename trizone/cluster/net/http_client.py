@@ -3,8 +3,11 @@
 from __future__ import annotations
 
 import asyncio
+import socket
 import ssl
+import struct
 from collections.abc import Mapping
+from contextlib import suppress
 from functools import cache
 from typing import Final, NamedTuple
 from urllib.parse import urlsplit
@@ -77,6 +80,9 @@ class HttpClient:
             raise HttpError(f"{self.url} did not answer in {seconds:g} s", past_limit=True) from None
         except (OSError, httptools.HttpParserError, httptools.HttpParserUpgrade) as error:
             raise HttpError(f"{self.url} gave no valid answer: {error}") from None
+        except asyncio.CancelledError:
+            _reset_at_close(connection.writer)
+            raise
         finally:
             if is_reusable and len(self._idle) < IDLE_MAX:
                 self._idle[connection] = asyncio.get_running_loop().call_later(IDLE_S, self._expire, connection)
@@ -147,3 +153,10 @@ class _Response:
     def on_message_complete(self) -> None:
         self._is_complete = self._status >= 200  # the real response follows one with a status of 1xx
         self._keeps_alive = self._is_complete and self._parser.should_keep_alive()
+
+
+def _reset_at_close(writer: asyncio.StreamWriter) -> None:
+    """Have the close reset the connection. The server then knows that nobody waits, and unsent bytes stay unsent."""
+    if (opened := writer.get_extra_info("socket")) is not None:
+        with suppress(OSError):  # it is closed already
+            opened.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))

@@ -50,8 +50,9 @@ def is_client_read(call: Call) -> bool:
 
 
 def may_be_dropped(call: Call) -> bool:
-    """Whether the call may be left undone once its caller has gone: a read, or a write that stands alone."""
-    return is_client_read(call) or (call.follows_key and not ends_transaction(call))
+    """Whether the call may be left undone once its caller has gone: a read, or writes that are no transaction's."""
+    is_batch = isinstance(call.operation, storage_pb2.Writes) and not call.operation.atomic
+    return is_client_read(call) or ((call.follows_key or is_batch) and not ends_transaction(call))
 
 
 def ends_transaction(call: Call) -> bool:

@@ -2,10 +2,14 @@
 
 A client's HTTP request leads to *calls* to storage nodes. The router notes here which requests must end early, and the
 executor asks for each call's deadline. Calls that commit or abort a transaction are exempt, or items would stay locked.
+
+A write whose client has gone could land on top of a newer one. So the executor and its lanes ask `drops` at the last
+moment before each sending.
 """
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from math import inf
 
 from trizone.cluster.requests.call import Call, ends_transaction, is_client_read, may_be_dropped
@@ -24,13 +28,26 @@ _UNLIMITED = (inf, False)
 class ClientDeadlines(dict[str, tuple[float, bool]]):
     """By request id: a boottime at which its calls end, and whether its client has gone. Most requests have none."""
 
+    on_departure: Callable[[], None] | None = None
+    """Is called after each `abandon`, for calls that wait outside the executor."""
+
     def shorten(self, request_id: str, deadline: float) -> None:
         """End the request's calls at this time."""
         self[request_id] = deadline, self.get(request_id, _UNLIMITED)[1]
 
     def abandon(self, request_id: str) -> None:
-        """End the request's reads and single writes. A batch or transaction goes on, since it may be half done."""
+        """End the request's reads and writes, except those of a transaction."""
         self[request_id] = self.get(request_id, _UNLIMITED)[0], True
+        if self.on_departure is not None:
+            self.on_departure()
+
+    def has_gone(self, request_id: str) -> bool:
+        """Return whether the request's client has gone."""
+        return self.get(request_id, _UNLIMITED)[1]
+
+    def drops(self, call: Call) -> bool:
+        """Return whether the call must not be sent any more, because its client has gone."""
+        return self.has_gone(call.request_id) and may_be_dropped(call)
 
     def of(self, call: Call, deadline: float) -> float:
         """The call's deadline, which is at most `deadline`."""
@@ -42,6 +59,11 @@ class ClientDeadlines(dict[str, tuple[float, bool]]):
             return deadline
         # `known` is (deadline, client has gone). A deadline of -inf ends the call at once.
         return -inf if known[1] and may_be_dropped(call) else min(deadline, known[0])
+
+
+def client_has_gone() -> ApiError:
+    """Return the error for work that is left undone. Only a client that has closed half of its connection reads it."""
+    return in_doubt("The request was given up, because its client has closed the connection")
 
 
 def out_of_time(request: PendingRequest) -> ApiError:

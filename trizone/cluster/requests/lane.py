@@ -8,6 +8,7 @@ flight, a new write starts as `held`, so that writes travel in fewer and fuller 
 or held requests must leave early, and when a link is so slow that nothing is held.
 
 A request whose callback `done` is None has already ended, such as by its deadline, and is dropped wherever it is found.
+One whose client has gone is *withheld* instead of being sent, until the executor ends it.
 """
 
 from __future__ import annotations
@@ -24,6 +25,7 @@ from trizone.cluster.features import Feature
 from trizone.cluster.net.sender import Sender
 from trizone.cluster.net.transport import Stream, TransportError
 from trizone.cluster.requests.call import may_be_dropped
+from trizone.cluster.requests.deadlines import ClientDeadlines
 from trizone.cluster.requests.kinds import BY_TYPE
 from trizone.cluster.requests.messages import may_be_held, message_of
 from trizone.cluster.requests.pending import PendingRequest
@@ -63,6 +65,7 @@ class Lane:
         replied: Callable[[Lane, storage_pb2.ReplyBatch, int], None],
         broken: Callable[[Lane], None],
         enabled: Callable[[Feature], bool],
+        clients: ClientDeadlines,
         cpu: Callable[[], CpuUse] | None = None,
         *,
         is_bulk: bool = False,
@@ -78,6 +81,7 @@ class Lane:
         self._clock = clock
         self._replied = replied
         self._enabled = enabled
+        self._clients = clients
         self._cpu = cpu
         self._broken: Callable[[Lane], None] | None = broken
         self._writes_in_flight: list[int] = []  # ids of sent writes for which new ones are held; some may be answered
@@ -85,6 +89,7 @@ class Lane:
         self._last_id = 0
         self._latest: deque[int] = deque(maxlen=UNREAD_MAX)  # a request id of each message since the last pong
         self._large: deque[PendingRequest] = deque()  # requests above `SMALL_BYTES` that wait for their turn
+        self._withheld: list[PendingRequest] = []
         self._cancelled: list[int] = []  # ids of abandoned requests, to report with the next batch
         self._stream: Stream | None = None
         self._sender: Sender | None = None
@@ -155,7 +160,7 @@ class Lane:
 
     def requests(self) -> list[PendingRequest]:
         """Return all requests that are sent or wait to be, oldest first."""
-        return [*self.unanswered.values(), *self._large, *self.waiting, *self.held]
+        return [*self.unanswered.values(), *self._large, *self.waiting, *self.held, *self._withheld]
 
     def take_all(self) -> list[PendingRequest]:
         """Remove and return all unanswered requests, oldest first."""
@@ -164,6 +169,7 @@ class Lane:
         self.unanswered.clear()
         self.waiting.clear()
         self.held.clear()
+        self._withheld.clear()
         self._writes_in_flight.clear()
         return [request for request in requests if request.done is not None]
 
@@ -175,6 +181,7 @@ class Lane:
                 if may_be_dropped(request.call):
                     self._cancelled.append(id_)
                     self._wake()
+        self._withheld = [request for request in self._withheld if request.done is not None]
         self.answered()
 
     def break_off(self) -> None:
@@ -226,6 +233,8 @@ class Lane:
         is_behind = len(self.unanswered) >= UNREAD_MAX and self._may_node_be_behind()
         if is_behind and self._policy.waits_for_node:
             return []
+        if self._clients:
+            self._withhold_abandoned()
         waiting, self.waiting = self.waiting, []
         self._policy.sending(len(self.unanswered) + len(waiting) + len(self.held))
         messages = [self._serialized(requests) for requests in self._select_batches(waiting)]
@@ -237,6 +246,14 @@ class Lane:
             self._policy.ping_sent(now)
             messages[-1] += _PING
         return messages
+
+    def _withhold_abandoned(self) -> None:
+        """Take the requests whose clients have gone out of those that are about to be sent."""
+        drops = self._clients.drops
+        if abandoned := [request for request in (*self.waiting, *self._large) if drops(request.call)]:
+            self._withheld += abandoned
+            self.waiting = [request for request in self.waiting if not drops(request.call)]
+            self._large = deque(request for request in self._large if not drops(request.call))
 
     def _may_node_be_behind(self) -> bool:
         """Return whether none of the latest messages is answered, by a node that would answer a ping."""

@@ -11,6 +11,7 @@ from functools import partial
 
 from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.features import Feature
+from trizone.cluster.requests.deadlines import ClientDeadlines
 from trizone.cluster.requests.detours import Detours
 from trizone.cluster.requests.lane import Lane
 from trizone.cluster.requests.pending import PendingRequest
@@ -33,6 +34,7 @@ class NodeLanes:
         clock: Clock,
         replied: Callable[[Lane, storage_pb2.ReplyBatch, int], None],
         broken: Callable[[Lane], None],
+        clients: ClientDeadlines,
         cpu: Callable[[], CpuUse] | None,
     ) -> None:
         self.ordinary: dict[int, Lane] = {}
@@ -41,7 +43,9 @@ class NodeLanes:
         self._topology = topology
         self._clock = clock
         self._cpu = cpu
-        self._new_lane = partial(Lane, cluster_id=cluster_id, clock=clock, replied=replied, broken=broken)
+        self._new_lane = partial(
+            Lane, cluster_id=cluster_id, clock=clock, replied=replied, broken=broken, clients=clients
+        )
         self._bulk_retry_at: dict[int, float] = {}  # by node
         self._is_closed = False
 

@@ -556,10 +556,12 @@ class JournalEntry(_message.Message):
     def __init__(self, id: _Optional[int] = ..., region: _Optional[str] = ..., base: _Optional[int] = ..., rows: _Optional[_Iterable[_Union[_storage_pb2.RegionalRow, _Mapping]]] = ..., lost: _Optional[_Iterable[int]] = ..., expired: _Optional[_Iterable[int]] = ..., ends: bool = ...) -> None: ...
 
 class StrongRequests(_message.Message):
-    __slots__ = ("requests",)
+    __slots__ = ("requests", "cancelled")
     REQUESTS_FIELD_NUMBER: _ClassVar[int]
+    CANCELLED_FIELD_NUMBER: _ClassVar[int]
     requests: _containers.RepeatedCompositeFieldContainer[StrongRequest]
-    def __init__(self, requests: _Optional[_Iterable[_Union[StrongRequest, _Mapping]]] = ...) -> None: ...
+    cancelled: _containers.RepeatedScalarFieldContainer[int]
+    def __init__(self, requests: _Optional[_Iterable[_Union[StrongRequest, _Mapping]]] = ..., cancelled: _Optional[_Iterable[int]] = ...) -> None: ...
 
 class StrongRequest(_message.Message):
     __slots__ = ("id", "journal", "deadline_ms", "write", "unmetered", "brief", "setback")

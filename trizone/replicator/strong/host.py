@@ -15,7 +15,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from contextlib import suppress
 from functools import partial
 from typing import Final
@@ -131,6 +131,7 @@ class _OwnerTerm:
         self._catalog_at = (0, 0)  # the catalog's (epoch, version) that `journals` matches
         self._links: dict[str, OwnerStream] = {}  # outgoing streams by region, shared by all journals
         self._streams: dict[BatchedStream, int] = {}  # incoming streams, each with the id of its last request
+        self._calls: dict[tuple[BatchedStream, int], StrongCall] = {}  # the unanswered ones, by stream and id
         self._awaiting_catalog: list[StrongCall] = []  # calls for journals that are not known here
         self._call_bytes = 0  # the size of all unanswered calls
         self._is_full = False  # the table of journals exceeds `journal_bytes_max`
@@ -161,6 +162,13 @@ class _OwnerTerm:
             await batched.serve(partial(receive, batched))
         finally:
             del self._streams[batched]
+            self._cancel(batched, [id_ for each, id_ in self._calls if each is batched])
+
+    def _cancel(self, stream: BatchedStream, ids: Iterable[int]) -> None:
+        """Give up calls for which nobody waits, so that they cannot overwrite later writes."""
+        for id_ in ids:
+            if (call := self._calls.get((stream, id_))) is not None:
+                call.give_up("The request's client has gone")
 
     def receive_frame(self, _: BatchedStream, frame: bytes) -> None:
         """Dispatch another region's messages to their journals."""
@@ -169,14 +177,14 @@ class _OwnerTerm:
                 journal.receive(message)
 
     def receive_requests(self, stream: BatchedStream, message: bytes) -> None:
-        """Start a call for each of a router's requests."""
-        now = self._context.clock.boottime()
-        for request in regions_pb2.StrongRequests.FromString(message).requests:
+        """Start a call for each of a router's requests, and give up those that it has cancelled."""
+        now, received = self._context.clock.boottime(), regions_pb2.StrongRequests.FromString(message)
+        for request in received.requests:
             if request.id <= self._streams[stream]:
                 continue  # a repeated message must not write twice
             self._streams[stream], size = request.id, request.ByteSize() + CALL_OVERHEAD
             self._call_bytes += size
-            call = StrongCall(
+            call = self._calls[stream, request.id] = StrongCall(
                 request, now + request.deadline_ms / 1000, partial(self._answer, stream, request.id, size)
             )
             if self._call_bytes > CALL_BYTES_MAX:
@@ -187,6 +195,7 @@ class _OwnerTerm:
                 if not self._awaiting_catalog:  # the first waiting call starts one refresh for all
                     self._tasks.restarting("journal_lookup", self._refresh_and_start)
                 self._awaiting_catalog.append(call)
+        self._cancel(stream, received.cancelled)
 
     def _start(self, call: StrongCall) -> None:
         """Hand a call to its journal, unless that is gone or only a witness's, or the call is a write without room.
@@ -203,6 +212,7 @@ class _OwnerTerm:
 
     def _answer(self, stream: BatchedStream, id_: int, size: int, result: storage_pb2.ActionResult) -> None:
         self._call_bytes -= size
+        del self._calls[stream, id_]
         stream.send(regions_pb2.StrongReplies(replies=[{"id": id_, "result": result}]).SerializeToString())
 
     async def _refresh_and_start(self) -> None:

@@ -105,3 +105,30 @@ async def test_a_deadline_that_passes_on_the_node_blames_overload_and_not_the_le
     submit(world, storage_pb2.Query())
     await world.pass_time(0.3)
     assert "overloaded" in world.only.message
+
+
+PUT = storage_pb2.Put(key=ZERO, item=b"{}", size=1)
+BATCH = storage_pb2.Writes(keys=[ZERO], operation_ids=[1], items=[b"{}"], sizes=[1])
+LARGE_BATCH = storage_pb2.Writes(keys=[ZERO], operation_ids=[1], items=[bytes(100_000)], sizes=[1])
+
+
+@pytest.mark.parametrize("operation", [PUT, BATCH, LARGE_BATCH], ids=["put", "batch", "large batch"])
+async def test_a_write_whose_client_leaves_while_it_waits_in_a_lane_is_not_sent(make, operation):
+    world = make()
+    submit(world, operation, "gone")
+    submit(world, operation, "stays")
+    world.executor.clients.abandon("gone")
+    await world.pass_time(0.2)
+    assert [request.request_id for request in world.nodes[1].requests] == ["stays"]
+    assert len(world.results) == 2
+
+
+@pytest.mark.parametrize("reason", [Refusal.NOT_READY, Refusal.NO_SUCH_PARTITION], ids=["backoff", "catalog"])
+async def test_a_write_whose_client_leaves_while_it_waits_for_a_retry_is_not_sent_again(make, reason):
+    world = make(n1=refused(reason))
+    submit(world, BATCH, "gone")
+    await settle()
+    world.executor.clients.abandon("gone")
+    await world.pass_time(0.15, step=0.05)  # the backoff ends before the deadlines are checked
+    assert world.nodes.counts() == (1, 0, 0)
+    assert world.only.status == 503
