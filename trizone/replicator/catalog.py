@@ -33,7 +33,7 @@ class RegionCatalog(CatalogClient):
 
     async def _ask(self) -> bool:
         """Refresh from auto-admin, or from storage nodes if that yields nothing. Return whether auto-admin answered."""
-        answered = await self._ask_leader(COPY_TIMEOUT)
+        answered = await self.ask_leader(COPY_TIMEOUT)
         if not answered or not self.known:
             await self._ask_nodes(COPY_TIMEOUT)
         return answered
