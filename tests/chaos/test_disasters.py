@@ -16,7 +16,7 @@ from tests.support.launching import READY, Up, called
 from tests.support.waiting import eventually, eventually_async
 from trizone.toolkit.client import connect
 
-pytestmark = [pytest.mark.slow, pytest.mark.timeout(300)]
+pytestmark = pytest.mark.timeout(300)
 
 PAGE = "docs/running/disasters.md"
 TABLE = {"TableName": "orders"}
@@ -69,6 +69,7 @@ def becomes_whole(*target):
     eventually(lambda: is_whole(*target), "the cluster is whole", timeout=90, step=0.5)
 
 
+@pytest.mark.extended
 async def test_two_zones_are_lost_with_their_auto_admins(tmp_path):
     async with deployed(CURRENT, tmp_path / "data", "--auto-admins", "3", "--routers", "1") as (region,):
         client, lost = region.client("operator"), [*LOST_NODES, *region.names("autoadmin")[1:]]
@@ -110,6 +111,7 @@ async def test_two_zones_are_lost_with_their_auto_admins(tmp_path):
         await client.close()
 
 
+@pytest.mark.slow
 def test_one_disk_and_then_two_are_lost_under_trizone_up_with_tls(tmp_path):
     data = tmp_path / "data"
     target = "--data", str(data)

@@ -45,10 +45,14 @@ async def test_nothing_is_lost_when_the_leading_node_is_killed(tmp_path: Path, r
     await killed_under_load(tmp_path / "data", [LEADER], GAP_S_MAX_SHARED, report, "kill")
 
 
-@pytest.mark.slow
+@pytest.mark.extended
+@pytest.mark.rotating_repeats
 @pytest.mark.timeout(400)
-async def test_nothing_is_lost_when_processes_are_killed(tmp_path: Path, report: Report) -> None:
-    await killed_under_load(tmp_path / "data", SHORT, GAP_S_MAX_SHARED, report, "kills")
+@pytest.mark.parametrize("targets", [(NODE, "router"), SHORT], ids=["two kinds", "each kind"])
+async def test_nothing_is_lost_when_processes_are_killed(
+    tmp_path: Path, report: Report, targets: Sequence[Target]
+) -> None:
+    await killed_under_load(tmp_path / "data", targets, GAP_S_MAX_SHARED, report, "kills")
 
 
 @pytest.mark.soak(minutes=2)

@@ -23,7 +23,7 @@ LEADER: Target = "leader"
 FROZEN: Target = "frozen leader"
 
 
-@pytest.mark.slow
+@pytest.mark.extended
 @pytest.mark.timeout(240)
 async def test_items_are_linearizable_while_nodes_are_killed(tmp_path: Path, report: Report) -> None:
     await checked_under_kills(tmp_path / "data", [LEADER, FROZEN], report)

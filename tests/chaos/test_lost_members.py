@@ -13,9 +13,10 @@ from tests.chaos.harness.load import create_table
 from tests.support.launching import finished
 from tests.support.waiting import eventually_async
 
-pytestmark = [pytest.mark.slow, pytest.mark.timeout(300)]
+pytestmark = pytest.mark.timeout(300)
 
 
+@pytest.mark.extended
 async def test_the_procedure_for_two_lost_members_keeps_every_table(tmp_path: Path) -> None:
     async with deployed(CURRENT, tmp_path / "data", "--auto-admins", "3", "--routers", "1") as (region,):
         client, members = region.client("operator"), region.names("autoadmin")
@@ -47,6 +48,7 @@ async def test_the_procedure_for_two_lost_members_keeps_every_table(tmp_path: Pa
         await client.close()
 
 
+@pytest.mark.slow
 async def test_a_removed_node_is_not_ready(tmp_path: Path) -> None:
     async with deployed(CURRENT, tmp_path / "data", "--nodes-per-zone", "2", "--routers", "1") as (region,):
         node, config = region.names("storagenode")[-1], str(region.data / "config" / "router-1.toml")

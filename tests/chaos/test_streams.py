@@ -108,11 +108,17 @@ async def split_and_kill(cluster: RealCluster, table: str, _dice: Random) -> Non
     await cluster.replaced(parent.leader, pid)
 
 
-@pytest.mark.parametrize(("fault", "closed"), [(kill_a_leader, 0), (split_and_kill, KILLS)])
-@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("fault", "kills", "closed"),
+    [
+        pytest.param(split_and_kill, 1, 1, marks=pytest.mark.extended),
+        pytest.param(kill_a_leader, KILLS, 0, marks=pytest.mark.rotating),
+        pytest.param(split_and_kill, KILLS, KILLS, marks=pytest.mark.slow),
+    ],
+)
 @pytest.mark.timeout(240)
 async def test_a_stream_tells_everything_once_though_leaders_are_killed(
-    tmp_path: Path, report: Report, fault: Any, closed: int
+    tmp_path: Path, report: Report, fault: Any, kills: int, closed: int
 ) -> None:
     dice, history = Random(11), History()
     async with running_cluster(tmp_path / "data") as cluster:
@@ -122,7 +128,7 @@ async def test_a_stream_tells_everything_once_though_leaders_are_killed(
         load = Load(cluster.endpoint, table)
         load.start()
         try:
-            for _ in range(KILLS):
+            for _ in range(kills):
                 # Each time another reader goes on from the checkpoints of the last one.
                 reader = stream_aggregate.Reader(streams, arn, history)
                 await read_until(reader, history, history.records + RECORDS_BETWEEN)
@@ -136,7 +142,7 @@ async def test_a_stream_tells_everything_once_though_leaders_are_killed(
         items = (await asyncio.to_thread(dynamodb.scan, TableName=table, ConsistentRead=True))["Items"]
     assert_told(history, load, {item["order"]["S"]: item for item in items})
     assert list(history.checkpoints.values()).count("finished") == closed
-    report.say(f"streams: {history.records} records over {KILLS} kills, {closed} splits, {len(load.acknowledged)} puts")
+    report.say(f"streams: {history.records} records over {kills} kills, {closed} splits, {len(load.acknowledged)} puts")
 
 
 def assert_told(history: History, load: Load, items: Mapping[str, Any]) -> None:

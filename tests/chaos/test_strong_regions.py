@@ -92,10 +92,16 @@ async def more_writes(history, regions):
     await eventually_async(enough, "writes succeed in every region that runs", history.unexpected)
 
 
-@pytest.mark.slow
 @pytest.mark.timeout(300)
-@pytest.mark.parametrize("witness", ["", REGIONS[2]], ids=["three replicas", "a witness"])
-async def test_a_strong_table_is_linearizable_while_each_region_is_killed(tmp_path, report, witness):
+@pytest.mark.parametrize(
+    ("witness", "kills"),
+    [
+        pytest.param("", 1, id="the first region", marks=pytest.mark.extended),
+        pytest.param("", 3, id="three replicas", marks=pytest.mark.rotating),
+        pytest.param(REGIONS[2], 3, id="a witness", marks=pytest.mark.slow),
+    ],
+)
+async def test_a_strong_table_is_linearizable_while_each_region_is_killed(tmp_path, report, witness, kills):
     regions = [RealRegion(name, tmp_path / "data", REGIONS, ("--routers", "1")) for name in REGIONS]
     replicas = [each for each in regions if each.name != witness]
     history, pauses = StrongHistory(time.monotonic), []
@@ -107,7 +113,7 @@ async def test_a_strong_table_is_linearizable_while_each_region_is_killed(tmp_pa
         await make_table(replicas, witness)
         async with working([WhileRunning(*each) for each in work]):
             await more_writes(history, replicas)
-            for dead in regions:
+            for dead in regions[:kills]:
                 others, began = [each for each in replicas if each is not dead], time.monotonic()
                 await dead.kill()
                 await more_writes(history, others)

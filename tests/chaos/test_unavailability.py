@@ -21,16 +21,22 @@ KILLS = 200
 WRITERS = 24
 P99_S_MAX = 2.0
 """The bound only means something on a machine that has nothing else to do."""
+P99_S_MAX_SHARED = 10.0
+"""Beside other tests, as in CI."""
 SEED = 20_267
 
 
-@pytest.mark.soak(minutes=15)
-@pytest.mark.slow
-@pytest.mark.timeout(5_400)
+@pytest.mark.parametrize(
+    ("kills", "p99_s_max"),
+    [
+        pytest.param(1, P99_S_MAX_SHARED, id="once", marks=[pytest.mark.extended, pytest.mark.timeout(240)]),
+        pytest.param(None, P99_S_MAX, id="often", marks=[pytest.mark.soak(minutes=15), pytest.mark.timeout(5_400)]),
+    ],
+)
 async def test_writes_stand_still_for_less_than_two_seconds(
-    tmp_path: Path, report: Report, request: pytest.FixtureRequest
+    tmp_path: Path, report: Report, request: pytest.FixtureRequest, kills: int | None, p99_s_max: float
 ) -> None:
-    data, kills = tmp_path / "data", int(request.config.getoption("--kills", default=KILLS))
+    data, kills = tmp_path / "data", kills or int(request.config.getoption("--kills", default=KILLS))
     async with running_cluster(data, "--routers", "2", "--leaders", "spread") as cluster:
         reader = HttpClient("127.0.0.1", cluster.port, "reader", Random(SEED))
         await create_table(reader)
@@ -62,4 +68,4 @@ async def test_writes_stand_still_for_less_than_two_seconds(
     assert load.ledger.faults_of_items(items) == []
     assert load.ledger.faults_of_counters(counters) == []
     assert load.failed == [], "two zones could serve all the time"
-    assert p99 <= P99_S_MAX
+    assert p99 <= p99_s_max

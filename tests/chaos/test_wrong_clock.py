@@ -74,6 +74,7 @@ def samples(endpoint, name):
     return [each for family in families for each in family.samples if each.name == name]
 
 
+@pytest.mark.rotating
 def test_a_leader_with_a_wrong_clock_expires_only_what_is_due_and_is_named(endpoint, tmp_path):
     def put(name, seconds_left):
         client.put_item(TableName=table, Item=key(id=name) | {"ends": {"N": str(int(time.time()) + seconds_left)}})

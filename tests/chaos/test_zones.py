@@ -78,7 +78,7 @@ async def cut_links(data: Path, harms: Sequence[Harm], seconds: float, report: R
     assert trial.load.failed == [], "two zones could serve all the time"
 
 
-@pytest.mark.slow
+@pytest.mark.extended
 @pytest.mark.timeout(240)
 async def test_a_zone_that_hears_nobody_and_one_that_is_cut_off_cost_nothing(tmp_path: Path, report: Report) -> None:
     await cut_links(tmp_path / "data", [deaf_to_zones, cut_off], CUT_S, report)

@@ -386,6 +386,7 @@ def active(client: Client, table: str) -> Any:
 
 
 @pytest.mark.extended
+@pytest.mark.rotating_repeats
 def test_an_index_is_added_to_a_full_table_while_it_is_written(client: Client) -> None:
     """The request defines only the new keys. The backfill skips items without valid index keys."""
     name = create(client, ("p:S",), ())

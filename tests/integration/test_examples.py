@@ -13,6 +13,7 @@ from tests.support.waiting import eventually
 pytestmark = pytest.mark.extended
 
 
+@pytest.mark.rotating
 def test_ecommerce(trizone: str, capsys: pytest.CaptureFixture[str]) -> None:
     ecommerce.run(trizone)
     said = capsys.readouterr().out
@@ -20,6 +21,7 @@ def test_ecommerce(trizone: str, capsys: pytest.CaptureFixture[str]) -> None:
     assert said.count("   ok  ") >= 18
 
 
+@pytest.mark.rotating
 def test_stream_aggregate(trizone: str, capsys: pytest.CaptureFixture[str]) -> None:
     totals = stream_aggregate.run(trizone)
     said = capsys.readouterr().out

@@ -143,7 +143,7 @@ def test_every_python_gets_wheels_of_all_that_make_up_needs(version):
     assert "grpcio==" in run(*UV, "pip", "compile", *wanted, *options, cwd=ROOT)
 
 
-@pytest.mark.extended
+@pytest.mark.rotating
 def test_a_program_beside_a_checkout_named_trizone_finds_the_package(tmp_path):
     (tmp_path / "trizone").symlink_to(ROOT)
     (tmp_path / "program.py").write_text("import trizone\nfrom trizone import Cluster\nprint(trizone.__file__)\n")

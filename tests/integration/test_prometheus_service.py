@@ -46,6 +46,7 @@ def arguments_under(root, service, mounts):
     return arguments
 
 
+@pytest.mark.rotating_repeats
 @pytest.mark.parametrize("project", [ordinary, drill])
 def test_it_loads_the_rules_and_links_an_alert_to_the_users_runbook(project, tmp_path, monkeypatch):
     service, mounts = project(tmp_path)

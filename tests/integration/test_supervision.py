@@ -146,6 +146,7 @@ async def test_a_replicators_round_runs_again(tmp_path, monkeypatch, name, label
     assert tasks.RESTARTS[label] == restarts + 1
 
 
+@pytest.mark.rotating
 def test_a_job_a_link_and_a_tables_archiver_finish_their_work(tmp_path, monkeypatch):
     loops = {
         "job": "router.jobs.runner.JobRunner._own",
@@ -196,6 +197,7 @@ async def test_each_loop_of_auto_admin_is_essential(tmp_path, monkeypatch, caplo
         await assert_serves(cluster)
 
 
+@pytest.mark.rotating
 async def test_each_loop_of_a_storage_node_is_essential(tmp_path, monkeypatch):
     loops, run = Loops(monkeypatch), services.StorageNode.run
 

@@ -39,6 +39,7 @@ VALUES = st.recursive(
 ).map(canonical_value)
 
 
+@pytest.mark.rotating
 @given(st.dictionaries(NAMES, VALUES, max_size=4), NAMES, TEXTS)
 @example({"a": {"M": {"$NULL": {"N": "1"}}}, "b": {"N": "9" * 38}, "c": {"M": {}}}, "a.b", "x\n[tables.more]")
 def test_items_constants_and_names_survive(item: dict[str, AttributeValue], name: str, comment: str) -> None:

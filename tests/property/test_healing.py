@@ -137,6 +137,7 @@ def _is_at_rest(world: World) -> bool:
 
 
 @pytest.mark.extended
+@pytest.mark.rotating_repeats
 @pytest.mark.parametrize("seed", tiered(range(5), slow=range(SEEDS)))
 def test_placement_converges_after_random_node_failures(seed: int) -> None:
     check_convergence(seed)

@@ -14,6 +14,7 @@ SHORT = Plan(seconds=10, pause=(0.1, 0.8))
 
 
 @pytest.mark.extended
+@pytest.mark.rotating_repeats
 @pytest.mark.parametrize("seed", SEEDS)
 def test_nothing_promised_is_broken(seed: int) -> None:
     outcome = run_storm(seed, for_seed(Plan(), seed))

@@ -101,7 +101,7 @@ def auto_admin_story(*, hears_of_it):
     return partial(run_story, 1, cut_off_the_leader)
 
 
-@pytest.mark.extended
+@pytest.mark.rotating
 @pytest.mark.parametrize("hears_of_it", [True, False])
 def test_auto_admins_leader_has_only_the_lease_that_its_followers_keep(hears_of_it):
     auto_admin_story(hears_of_it=hears_of_it)()

@@ -1,13 +1,19 @@
-"""Spreads the cases of one test over `make test`, `make test-extended`, `make test-full` and `make soak`."""
+"""Spreads the cases of one test over the tiers, from `make test` to `make soak`."""
 
 import pytest
 from hypothesis import settings
 
 
-def tiered(quick=(), *, extended=(), slow=(), soak=()):
+def tiered(quick=(), *, extended=(), rotating=(), slow=(), soak=()):
     """Return values for `parametrize`. Each value runs in the first tier that names it."""
     marks = {}
-    tiers = ((quick, ()), (extended, pytest.mark.extended), (slow, pytest.mark.slow), (soak, pytest.mark.soak))
+    tiers = (
+        (quick, ()),
+        (extended, pytest.mark.extended),
+        (rotating, pytest.mark.rotating),
+        (slow, pytest.mark.slow),
+        (soak, pytest.mark.soak),
+    )
     for values, mark in tiers:
         for value in values:
             marks.setdefault(value, mark)

@@ -1,15 +1,17 @@
 """CI runs every test function always or in its rotation, or lists it with a reason. The commit alone chooses."""
 
 import ast
+import re
 import shlex
 import subprocess
 from collections import Counter
 from fnmatch import filter as matching
 from importlib.util import find_spec
+from pathlib import PurePosixPath
 
 import pytest
 
-from tests.support.sources import HAS_GIT, python_files, tree
+from tests.support.sources import HAS_GIT, ROOT, python_files, tree
 from tests.tiers import costs, plans
 from tests.tiers.catalog import Case, collect, first_cases
 from tests.tiers.changes import Changes, read_changes
@@ -45,7 +47,7 @@ def defined_tests(prefix, parent):
 
 @pytest.mark.extended
 def test_every_function_runs_always_or_rotates_or_is_listed():
-    groups = {case.function: group_of(case) for case in collect("tests")}
+    groups = {case.function: group_of(case) for case in first_cases(collect("tests"))}
     files = [path for path in python_files("tests") if "/test_" in path]
     if not find_spec("trizone.dynamo._item_scan"):  # without a compiler, this file skips its own collection
         files.remove("tests/property/dynamo/test_item_scan.py")
@@ -57,12 +59,68 @@ def test_every_function_runs_always_or_rotates_or_is_listed():
         assert not [pattern for pattern in patterns if not matching(excepted, pattern)], "these except nothing"
 
 
+def citations(page):
+    """Yield each name in parentheses, with the file of the link before it, or the folder if that file has stories."""
+    place = ""
+    for linked, name in re.findall(r"\]\(\.\./\.\./(tests/[\w/]+\.py)\)|\(`(\w+)`\)", page):
+        if linked:
+            place = linked if "/test_" in linked else str(PurePosixPath(linked).parent)
+        else:
+            yield place, name
+
+
+@pytest.mark.extended
+def test_a_case_of_every_test_that_the_guarantees_cite_runs_always():
+    cited = set(citations((ROOT / "docs/running/guarantees.md").read_text()))
+    cases = collect(*{place for place, _ in cited})
+    missing = []
+    for place, name in sorted(cited):
+        own = [each for each in cases if each.file.startswith(place) and re.search(rf"(::|\[){name}\b", each.test)]
+        if not {ALWAYS, DOWNLOADS, CONTAINERS}.intersection(map(group_of, own)):
+            missing.append(f"{place}: {name}")
+    assert cited
+    assert not missing, "give each a short case that is not slow"
+
+
+MARKED = """
+import pytest
+extended, slow, soak = pytest.mark.extended, pytest.mark.slow, pytest.mark.soak
+CASES = [pytest.param(at, marks=marks) for at, marks in enumerate([extended, (), extended, slow, soak])]
+
+@pytest.mark.rotating_repeats
+@pytest.mark.parametrize("case", CASES)
+def test_repeats(case): ...
+
+@pytest.mark.rotating
+@pytest.mark.parametrize("case", CASES)
+def test_whole(case): ...
+"""
+
+
+@pytest.mark.extended
+def test_the_markers_move_cases_to_the_rotation_but_no_slow_ones(tmp_path):
+    (file := tmp_path / "test_marked.py").write_text(MARKED)
+    cases = collect(str(file), "-c", "pyproject.toml", "-p", "tests.tiers.plugin", "-m", "slow and not soak")
+    assert [each.tier for each in cases] == ["rotating", "slow", "rotating", "rotating", "rotating", "slow"]
+
+
+@pytest.mark.parametrize(
+    ("tiers", "rotated"),
+    [("extended rotating slow rotating", [1, 3]), ("slow rotating", [1]), ("slow slow", [0]), ("extended slow", [])],
+)
+def test_the_rotation_has_every_rotating_case_or_else_a_slow_functions_first(tiers, rotated):
+    cases = [Case(f"{FILES[0]}::test_it[{at}]", tier) for at, tier in enumerate(tiers.split())]
+    assert [test for file in rotating_files(cases, {}) for test in file.tests] == [cases[at].test for at in rotated]
+
+
 @pytest.mark.parametrize(
     ("suite", "tiers", "first", "group"),
     [
         ("unit", "slow standard", 1, ALWAYS),
         ("chaos", "soak slow extended", 2, ALWAYS),
         ("chaos", "soak slow slow", 1, ROTATING),
+        ("chaos", "slow rotating", 1, ROTATING),
+        ("chaos", "rotating extended", 1, ALWAYS),
         ("chaos", "soak", 0, None),
         ("units", "standard", 0, None),
         ("unknown", "slow", 0, None),

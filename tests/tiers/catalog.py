@@ -8,12 +8,16 @@ from collections.abc import Iterable
 from pathlib import Path
 from typing import NamedTuple
 
+import pytest
+
 from tests.support.sources import ROOT
 from tests.tiers.plans import PYTEST
 from tests.tiers.summary import NOTHING_SELECTED
 
-TIERS = ("standard", "extended", "slow", "soak")
+TIERS = ("standard", "extended", "rotating", "slow", "soak")
 """From the earliest to the latest. All but the first are markers, and a case's latest marker counts."""
+IS_ROTATING = pytest.StashKey[bool]()
+"""Set for a rotating case, which also has the marker `slow` so that `-m` treats both alike."""
 
 
 class Case(NamedTuple):
@@ -37,18 +41,20 @@ def write_catalog(path: Path, items) -> None:
 
 
 def _tier_of(item) -> str:
+    if IS_ROTATING in item.stash:
+        return "rotating"
     return next(filter(item.get_closest_marker, reversed(TIERS)), "standard")
 
 
 def collect(*paths: str) -> list[Case]:
-    """Return one case of each function in these files and folders. Exit with pytest's output if it cannot collect."""
+    """Return the cases in these files and folders. Exit with pytest's output if it cannot collect."""
     with tempfile.TemporaryDirectory() as folder:
         catalog = Path(folder, "catalog.json")
         command = [*PYTEST, "--collect-only", "-qq", f"--catalog={catalog}", *paths]
         done = subprocess.run(command, cwd=ROOT, capture_output=True, text=True)
         if done.returncode not in (0, NOTHING_SELECTED):
             raise SystemExit(f"{done.stdout}{done.stderr}The tests could not be collected.")
-        return first_cases(Case(*each) for each in json.loads(catalog.read_text()))
+        return [Case(*each) for each in json.loads(catalog.read_text())]
 
 
 def first_cases(cases: Iterable[Case]) -> list[Case]:

@@ -30,7 +30,6 @@ EXCEPTIONS = {
         "tests/chaos/test_many_tables.py::test_a_thousand_tables_survive_a_stall_a_death_and_a_restart",
         "tests/chaos/test_regions.py::test_two_regions_end_with_the_last_writers_items_after_many_deaths",
         "tests/chaos/test_transactions.py::test_money_survives_whatever_is_killed",
-        "tests/chaos/test_unavailability.py::test_writes_stand_still_for_less_than_two_seconds",
         "tests/chaos/test_upkeep.py::test_no_request_fails_while_every_process_is_restarted",
         "tests/chaos/test_upkeep.py::test_no_request_fails_while_every_node_is_emptied_once",
         "tests/chaos/test_upkeep.py::test_a_leader_that_was_asleep_for_five_seconds_answers_nothing_as_one",

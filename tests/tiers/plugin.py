@@ -6,7 +6,7 @@ from random import Random
 
 import pytest
 
-from tests.tiers.catalog import write_catalog
+from tests.tiers.catalog import IS_ROTATING, write_catalog
 from tests.tiers.plans import COMPUTING
 from tests.tiers.recording import CpuMeter, Recorder
 from tests.tiers.results import read_results
@@ -37,9 +37,14 @@ def pytest_configure(config):
 
 
 def pytest_itemcollected(item):
+    is_further_case = hasattr(item, "callspec") and any(item.callspec.indices.values())
     if item.get_closest_marker("extended_once"):
-        is_further_case = hasattr(item, "callspec") and any(item.callspec.indices.values())
         item.add_marker("slow" if is_further_case else "extended")
+    marks = {each.name for each in item.iter_markers()}
+    is_repetition = is_further_case and marks >= {"extended", "rotating_repeats"}
+    if (is_repetition or "rotating" in marks) and marks.isdisjoint(("slow", "soak")):
+        item.add_marker("slow")
+        item.stash[IS_ROTATING] = True
 
 
 @pytest.hookimpl(trylast=True)

@@ -1,22 +1,23 @@
 """Chooses the tests that CI runs for one commit, besides those that it always runs.
 
-The rotation has one case of each function whose cases are all slow. Those of one file stay together, because they may
-share a cluster. Nothing here depends on the machine or the time, so a commit has the same tests everywhere.
+The rotation has every rotating case, and one case of each function whose cases are all slow. Those of one file stay
+together, because they may share a cluster. Nothing here depends on the machine or the time, so a commit has the same
+tests everywhere.
 """
 
 import hashlib
 from collections import defaultdict
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from pathlib import PurePosixPath
 from typing import NamedTuple
 
-from tests.tiers.catalog import Case
+from tests.tiers.catalog import Case, first_cases
 from tests.tiers.changes import Changes
 from tests.tiers.exceptions import reason_for
 from tests.tiers.plans import CLUSTERS, INDEPENDENT
 
 SLICES = 32
-"""With so many, a slice costs about 210 recorded seconds, which two cores share."""
+"""With so many, a slice costs about 250 recorded seconds, which two cores share."""
 CHANGES_SHARE_S = 60
 """What the files that mirror the changes may cost together."""
 UNMEASURED_TEST_S = 15
@@ -39,14 +40,15 @@ def group_of(case: Case) -> str | None:
         return ALWAYS
     if reason := reason_for(case.function):
         return reason
-    return ROTATING if has_stage and case.tier == "slow" else None
+    return ROTATING if has_stage and case.tier in ("rotating", "slow") else None
 
 
-def rotating_files(cases: Iterable[Case], costs_s: Mapping[str, float]) -> list[RotatingFile]:
+def rotating_files(cases: Sequence[Case], costs_s: Mapping[str, float]) -> list[RotatingFile]:
     """Give each file its slice. Only a change of the recorded costs or of `SLICES` moves a file to another one."""
     tests_by_file = defaultdict(list)
+    firsts = set(first_cases(cases))
     for case in cases:
-        if group_of(case) == ROTATING:
+        if (case in firsts or case.tier == "rotating") and group_of(case) == ROTATING:
             tests_by_file[case.file].append(case.test)
     slices = _balanced_slices(costs_s)
     files = []

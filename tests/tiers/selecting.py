@@ -1,7 +1,7 @@
 """Finds the tests of the tiers that depend on the commit, and prints how they were chosen."""
 
 from tests.support.sources import ROOT
-from tests.tiers.catalog import collect
+from tests.tiers.catalog import collect, first_cases
 from tests.tiers.changes import read_changes
 from tests.tiers.costs import read_costs
 from tests.tiers.plans import REAL_TIME
@@ -26,4 +26,4 @@ def select_new(since: str) -> list[str]:
     """Return the new tests that CI repeats."""
     changes = read_changes(ROOT, since)
     files = sorted({file for file, _ in changes.new_tests if "/test_" in file and file.startswith(REAL_TIME)})
-    return new_tests(collect(*files), changes) if files else []
+    return new_tests(first_cases(collect(*files)), changes) if files else []

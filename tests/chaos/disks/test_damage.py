@@ -28,6 +28,8 @@ TYPICAL = [
     (OLDER_FOLDER, "follower", True),
     ("leaf: zeroed", ADMIN, False),
 ]
+SHORT = [("leaf key: flipped", "leader", False), (OLDER_FOLDER, "follower", True)]
+OUTCOMES = {"repaired", "repaired after a crash", "waiting"}
 OF_NODES = [*pages.DAMAGES, *logs.DAMAGES, *[OLDER_FOLDER] * 4]
 ROLES = [("leader", False), ("leader", True), ("follower", True), ("follower", False)]
 ON_NODES = [(damage, *role) for damage, role in zip(OF_NODES, cycle(ROLES))]
@@ -119,14 +121,15 @@ async def scrubbed(cluster, name):
 
 @pytest.mark.timeout(3600)
 @pytest.mark.parametrize(
-    "trials",
+    ("trials", "expected"),
     [
-        pytest.param(TYPICAL, id="typical", marks=pytest.mark.slow),
-        pytest.param(ON_NODES, id="nodes", marks=pytest.mark.soak(minutes=8)),
-        pytest.param(ON_ADMIN, id="admin", marks=pytest.mark.soak(minutes=5)),
+        pytest.param(SHORT, {"repaired", "waiting"}, id="short", marks=pytest.mark.extended),
+        pytest.param(TYPICAL, OUTCOMES, id="typical", marks=pytest.mark.rotating),
+        pytest.param(ON_NODES, OUTCOMES, id="nodes", marks=pytest.mark.soak(minutes=8)),
+        pytest.param(ON_ADMIN, {"waiting"}, id="admin", marks=pytest.mark.soak(minutes=5)),
     ],
 )
-async def test_damage_to_one_process_costs_no_item(trials, tmp_path, report):
+async def test_damage_to_one_process_costs_no_item(trials, expected, tmp_path, report):
     outcomes = Counter()
     async with damaged_cluster(tmp_path) as cluster:
         for each in trials:
@@ -134,7 +137,7 @@ async def test_damage_to_one_process_costs_no_item(trials, tmp_path, report):
             print(outcome := await trial(cluster, *each))
             outcomes[outcome] += 1
     report.say(f"{len(trials)} damages: {dict(outcomes)}")
-    assert outcomes.keys() >= ({"waiting"} if trials is ON_ADMIN else {"repaired", "repaired after a crash", "waiting"})
+    assert outcomes.keys() >= expected
 
 
 @pytest.mark.slow

@@ -111,7 +111,7 @@ def _flushes(calls: dict[str, list[SystemCall]], nodes: list[str], marker: str, 
     return [node for node, at in times.items() if at is not None and at <= before]
 
 
-@pytest.mark.slow
+@pytest.mark.extended_once
 @pytest.mark.timeout(300)
 @pytest.mark.parametrize("everything", [False, True])
 async def test_any_one_data_directory_may_be_lost(tmp_path: Path, report: Report, everything: bool) -> None:

@@ -31,7 +31,7 @@ def use_a_table(endpoint: str) -> dict[str, float]:
     return sent
 
 
-@pytest.mark.slow
+@pytest.mark.extended
 async def test_two_logs_are_written_before_the_reply_and_nothing_is_synced(tmp_path: Path) -> None:
     with running("--port", "0", "--ephemeral") as up:
         endpoint = up.endpoint()

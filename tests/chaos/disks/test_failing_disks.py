@@ -22,7 +22,7 @@ from tests.support.waiting import eventually_async
 from trizone.storagenode.storage.memory_environment import BYTES_MAX
 from trizone.toolkit.local.data_directory import DataDirectory
 
-pytestmark = pytest.mark.extended
+pytestmark = pytest.mark.rotating
 
 HANDED_OVER_S = 8.0
 """A stall lasts longer than this: whoever answers before it is over is not the one that stalls."""

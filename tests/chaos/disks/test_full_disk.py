@@ -25,7 +25,7 @@ from trizone.replication.messages import Entry
 from trizone.storagenode.storage import stop_files
 from trizone.toolkit.local.data_directory import DataDirectory
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.timeout(400)
 KINDS = ["tmpfs", "ext4", "xfs", "btrfs"]
 RESERVE = 8 << 20
 SETTINGS = ("--set", f"log_segment_bytes={8 << 20}", "--set", f"disk_reserve_bytes={RESERVE}")
@@ -99,6 +99,7 @@ def count(client, table):
     return sum(page["Count"] for page in pages)
 
 
+@pytest.mark.extended_once
 @pytest.mark.parametrize(("kind", "encrypted"), [*((kind, False) for kind in KINDS), ("ext4", True)])
 def test_all_disks_full(disks, tmp_path, kind, encrypted):
     disk, data = tmp_path / "disk", tmp_path / "disk/data"
@@ -136,6 +137,7 @@ def test_all_disks_full(disks, tmp_path, kind, encrypted):
         assert count(client, "small") == 40
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", KINDS)
 def test_the_default_ballast_takes_the_writes_that_were_not_yet_applied(disks, tmp_path, kind):
     disks.mount(kind, disk := tmp_path / "disk", 900)
@@ -153,6 +155,7 @@ def test_the_default_ballast_takes_the_writes_that_were_not_yet_applied(disks, t
         eventually(lambda: accepts(client, "small", 30), timeout=TIMEOUT_S)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", KINDS)
 def test_auto_admin_writes_although_another_program_takes_what_it_frees(disks, tmp_path, monkeypatch, kind):
     disks.mount(kind, disk := tmp_path / "disk", 320)
@@ -170,6 +173,7 @@ def test_auto_admin_writes_although_another_program_takes_what_it_frees(disks, t
         assert (list(state.load().entries), fills) == ([entry], [])
 
 
+@pytest.mark.extended_once
 @pytest.mark.parametrize("kind", KINDS)
 def test_one_disk_full(disks, tmp_path, kind):
     data, victim = tmp_path / "data", "us-east-1a-1"
@@ -227,6 +231,7 @@ for make in (lambda: stores.open(2, 2), lambda: stores.restore(1, 1).open_empty(
 """
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", KINDS)
 def test_allocated_files_take_writes_and_new_stores_fail_without_sigbus(disks, tmp_path, kind):
     disk = tmp_path / "disk"
@@ -239,6 +244,7 @@ def test_allocated_files_take_writes_and_new_stores_fail_without_sigbus(disks, t
     assert (child.returncode, output.split()) == (0, ["None", "True", "True"])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", ["ext4", "xfs"])
 def test_stores_are_not_trusted_after_their_volume_was_mounted_again(disks, tmp_path, kind):
     disk, container = tmp_path / "disk", tmp_path / "container"

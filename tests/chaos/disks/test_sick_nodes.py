@@ -53,7 +53,7 @@ def test_a_sick_leader_is_named_and_gives_way(reason, tmp_path):
         eventually(lambda: not connect(data).status().impaired, timeout=60)
 
 
-@pytest.mark.extended
+@pytest.mark.rotating
 @pytest.mark.timeout(180)
 def test_puts_pass_through_a_relay_while_the_link_to_their_leader_is_cut(tmp_path):
     with running_cluster(data := tmp_path / "data") as (endpoint, _):

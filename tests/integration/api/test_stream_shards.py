@@ -66,6 +66,7 @@ def versions(records):
     return [int(record["dynamodb"]["NewImage"]["v"]["N"]) for record in records]
 
 
+@pytest.mark.rotating
 def test_each_record_is_in_one_shard_of_a_chain(cluster):
     began, streams, table = time.time(), cluster.streams, create(cluster.client)
     arn = arn_of(cluster.client, table)

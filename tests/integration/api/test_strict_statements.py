@@ -70,6 +70,7 @@ def check_read(client, strict, where, error, count):
         client.execute_transaction(TransactStatements=[{"Statement": statement}])
 
 
+@pytest.mark.rotating_repeats
 @both_positions(StrictRule.PAGES_OF_TEN_READS)
 @pytest.mark.parametrize(
     ("where", "options", "lenient", "on_aws"),
@@ -110,6 +111,7 @@ def test_a_token_works_in_the_other_position(clients, first, condition, monkeypa
     assert sorted(key for page in found for key in page) == KEYS
 
 
+@pytest.mark.rotating_repeats
 @both_positions(StrictRule.TOO_MANY_READS)
 @pytest.mark.parametrize(
     ("where", "error", "count"),

@@ -74,6 +74,7 @@ def outcomes(endpoint, calls, seed, count):
         return Counter(threads.map(send, random.Random(seed).choices(calls, k=count)))
 
 
+@pytest.mark.rotating
 @pytest.mark.parametrize(
     ("seed", "count"), [(1, 300), *(pytest.param(n, 2_000, marks=pytest.mark.slow) for n in (2, 3))]
 )

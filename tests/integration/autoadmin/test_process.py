@@ -101,6 +101,7 @@ async def _registered(stream: Stream) -> common_pb2.CatalogUpdate:
             return update
 
 
+@pytest.mark.rotating
 async def test_a_published_catalog_survives_sigkill(process: Process, transport: GrpcTransport) -> None:
     running = await process.start()
     await process.ready()
@@ -126,6 +127,7 @@ async def test_a_published_catalog_survives_sigkill(process: Process, transport:
     assert catalog.nodes == told.nodes
 
 
+@pytest.mark.rotating
 @pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGINT])
 async def test_a_signal_ends_it_cleanly(process: Process, transport: GrpcTransport, number: signal.Signals) -> None:
     running = await process.start()
@@ -138,6 +140,7 @@ async def test_a_signal_ends_it_cleanly(process: Process, transport: GrpcTranspo
         assert await running.wait() == 0
 
 
+@pytest.mark.rotating
 async def test_a_data_directory_in_use_is_one_sentence_and_exit_code_2(process: Process) -> None:
     await process.start()
     await process.ready()

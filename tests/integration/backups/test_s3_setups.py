@@ -153,6 +153,7 @@ async def test_checksums_begin_when_the_bucket_asks_for_them(settings):
     assert ("first" in REFUSED, "later" in REFUSED) == (True, False)
 
 
+@pytest.mark.rotating_repeats
 @pytest.mark.parametrize("bucket", ["odd-key", "no-delimiter"])
 def test_a_key_with_an_empty_segment_fails_only_the_imports_that_match_it(client, bucket):
     keys = ("logs//today.txt", "orders 2+é.json", "orders.json", "orders/2026/a.json", "other.json")

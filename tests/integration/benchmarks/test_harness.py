@@ -51,7 +51,7 @@ async def test_every_workload_is_measured(
     assert all(float(row[19:29].replace(",", "")) > 0 for row in rows), "requests a second"
 
 
-@pytest.mark.extended_once
+@pytest.mark.slow
 @pytest.mark.parametrize("workloads", [EXPRESSIONS, TRANSACTIONS, COMPARISON])
 async def test_other_workloads_are_measured(
     workloads: dict[str, Any], trizone: str, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch

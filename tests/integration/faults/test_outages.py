@@ -31,6 +31,7 @@ def cluster():
         yield cluster
 
 
+@pytest.mark.rotating_repeats
 @each_outage
 def test_writes_go_on_without_one_zone(cluster, outage):
     client = cluster.client(config=MANY_RETRIES)
@@ -43,6 +44,7 @@ def test_writes_go_on_without_one_zone(cluster, outage):
     assert ids(client, table) == "abcdefgh"
 
 
+@pytest.mark.rotating_repeats
 @each_outage
 def test_without_two_zones_only_a_client_that_retries_succeeds(cluster, outage):
     client = cluster.client(config=MANY_RETRIES)

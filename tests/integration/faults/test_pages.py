@@ -25,7 +25,7 @@ def test_a_short_page_has_half_of_the_rows_or_as_many_as_asked(faults, client, t
     assert (first["Items"], rest["Items"]) == (whole[:2], whole[2:])
 
 
-@pytest.mark.extended
+@pytest.mark.rotating
 @pytest.mark.parametrize("type_", VALUES)
 def test_an_empty_page_comes_before_each_page_and_hides_no_item(faults, client, type_):
     values = [{type_: each} for each in VALUES[type_]]

@@ -50,12 +50,14 @@ def test_there_are_ten_recipes_of_under_twenty_lines():
     assert [block.count("\n") < 20 for block in RECIPES.values()] == [True] * 10
 
 
+@pytest.mark.rotating_repeats
 @pytest.mark.parametrize("name", RECIPES)
 def test_the_assertions_of_a_recipe_hold(run, name):
     assert "    assert " in RECIPES[name]
     run(name, RECIPES[name])
 
 
+@pytest.mark.rotating_repeats
 @pytest.mark.parametrize("name", MISTAKES)
 def test_a_recipe_fails_for_a_careless_program(run, name):
     with pytest.raises(AssertionError):

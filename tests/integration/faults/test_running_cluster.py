@@ -23,7 +23,7 @@ from trizone.toolkit.client import connect
 from trizone.toolkit.client.target import parse_endpoint
 from trizone.toolkit.local.data_directory import DataDirectory
 
-pytestmark = pytest.mark.extended
+pytestmark = pytest.mark.rotating
 
 ADMIN, USER = ("TRIZEXAMPLEEXAMPLE01", "the admin's secret"), ("TRIZEXAMPLEEXAMPLE02", "the user's secret")
 NODE = "us-east-1a-1"

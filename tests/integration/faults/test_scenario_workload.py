@@ -126,6 +126,7 @@ def write_pause(monkeypatch):
     return "expect.write_pause_under = 1.4"
 
 
+@pytest.mark.rotating
 @pytest.mark.parametrize(
     ("plant", "proof"),
     [
@@ -144,6 +145,7 @@ def test_a_planted_fault_of_the_product_fails_its_check_and_no_other(run, monkey
     assert proof in (tmp_path / "mine-report.html").read_text()
 
 
+@pytest.mark.rotating
 @pytest.mark.parametrize(("what", "verdict"), [("items", "failed"), ("table", "undecided")])
 def test_a_deletion_behind_its_back_is_no_pass(run, client, monkeypatch, what, verdict):
     def finish(original, self):
@@ -159,6 +161,7 @@ def test_a_deletion_behind_its_back_is_no_pass(run, client, monkeypatch, what, v
     assert (result.returncode, result.unmet["lost_writes"]["result"]) == (1, verdict)
 
 
+@pytest.mark.rotating
 def test_uncertain_writes_pass_and_other_tables_and_faults_are_left_alone(run, no_retries, table, faults, monkeypatch):
     other = faults.throttle(table=table, operation="Scan")
     wrap(monkeypatch, FaultTimeline, "_poll", lambda original, self: (put(no_retries, table), original(self)))
@@ -172,6 +175,7 @@ def test_uncertain_writes_pass_and_other_tables_and_faults_are_left_alone(run, n
     assert ([each.id for each in faults.list()], workload_tables(no_retries)) == ([other.id], [])
 
 
+@pytest.mark.rotating_repeats
 @pytest.mark.parametrize(
     ("text", "problem"),
     [
@@ -214,6 +218,7 @@ def test_a_table_that_the_cluster_refuses_is_no_verdict(run, monkeypatch):
     assert (result.returncode, "indexName" in result.stderr) == (2, True)
 
 
+@pytest.mark.rotating
 @pytest.mark.parametrize(
     ("options", "bytes_max", "unmet"),
     [
@@ -238,6 +243,7 @@ def test_a_program_is_judged_on_the_table_of_its_last_run(run, client, monkeypat
     assert {name: each["result"] for name, each in result.unmet.items()} == unmet, result
 
 
+@pytest.mark.rotating
 def test_only_the_tagged_tables_of_an_ended_run_are_leftovers(run, client, trizone_cluster):
     with experiment.Experiment(parse_endpoint(trizone_cluster.endpoint)) as living:
         left, untagged, copy, used = (

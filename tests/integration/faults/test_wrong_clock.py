@@ -116,7 +116,7 @@ def test_items_expire_by_the_advanced_time_whichever_node_is_wrong_and_a_reset_e
         assert not clocks(cluster)
 
 
-@pytest.mark.extended
+@pytest.mark.rotating
 def test_deletions_wait_while_another_zone_is_down(monkeypatch):
     monkeypatch.setattr(reporting, "GRACE_S", 0.1)
     monkeypatch.setattr(keeper, "ROUND_INTERVAL_S", 0.1)

@@ -36,6 +36,7 @@ def test_every_page_with_examples_is_checked():
         assert f"{name}.md" in (ROOT / test).read_text(encoding="utf-8")
 
 
+@pytest.mark.rotating_repeats
 @pytest.mark.timeout(300)
 @pytest.mark.parametrize(
     "name",

@@ -19,7 +19,7 @@ from trizone.storagenode.state.commands.indexes import encode_read
 from trizone.storagenode.state.commands.regions import encode_cut_off
 from trizone.storagenode.storage import layout
 
-pytestmark = pytest.mark.extended
+pytestmark = pytest.mark.rotating
 
 EAST, WEST = "us-east-1", "eu-west-1"
 

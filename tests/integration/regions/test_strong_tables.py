@@ -31,7 +31,7 @@ from trizone.console.session import ConsoleSession
 from trizone.storagenode.replica_metrics import table_metrics
 from trizone.toolkit.client.target import parse_endpoint
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.timeout(400)
 
 
 @pytest.fixture(scope="module")
@@ -52,6 +52,7 @@ def clients(cluster):
         cluster.faults_in(region).clear()
 
 
+@pytest.mark.slow
 def test_a_table_with_a_witness_is_dissolved_from_the_other_replica_which_keeps_the_items(clients):
     here, there, third = clients
     table = strong_table(clients, has_witness=True)
@@ -68,6 +69,7 @@ def test_a_table_with_a_witness_is_dissolved_from_the_other_replica_which_keeps_
     there.delete_table(TableName=table)
 
 
+@pytest.mark.slow
 def test_a_table_with_an_item_in_any_partition_is_refused(cluster, clients):
     table = create_table(here := clients[0])
     cluster.split(table, "m")
@@ -79,6 +81,7 @@ def test_a_table_with_an_item_in_any_partition_is_refused(cluster, clients):
     eventually(lambda: shown(here, table) == ("STRONG", {THERE: "ACTIVE", THIRD: "ACTIVE"}))
 
 
+@pytest.mark.slow
 def test_a_taken_name_fails_the_creation_and_both_tables_go_on(clients):
     here, there, third = clients
     table = create_table(here)
@@ -93,6 +96,7 @@ def test_a_taken_name_fails_the_creation_and_both_tables_go_on(clients):
     eventually(lambda: shown(there, table) is None)
 
 
+@pytest.mark.slow
 def test_every_write_is_seen_at_once_by_every_consistent_read_elsewhere(cluster, clients):
     table = strong_table(clients)
     cluster.faults.region_latency(0.02)
@@ -135,6 +139,7 @@ def test_every_write_is_seen_at_once_by_every_consistent_read_elsewhere(cluster,
     assert "ConditionalCheckFailed" in refusal(third.put_item, TableName=table, Item=key("g"), **absent)
 
 
+@pytest.mark.extended
 def test_transactions_are_refused_as_a_whole(clients):
     table, plain = strong_table(clients), create_table(here := clients[0])
     for call, request in (
@@ -147,6 +152,7 @@ def test_transactions_are_refused_as_a_whole(clients):
     assert ids(here, table) == ids(here, plain) == ""
 
 
+@pytest.mark.slow
 def test_concurrent_increments_count_once_or_conflict(cluster, clients):
     table = strong_table(clients)
     cluster.faults.region_latency(0.02)
@@ -164,6 +170,7 @@ def test_concurrent_increments_count_once_or_conflict(cluster, clients):
     assert [get(client, table)["n"]["N"] for client in clients] == [str(len(counted))] * 3
 
 
+@pytest.mark.slow
 def test_a_bulk_put_goes_through_the_journal(archive, clients):
     table = strong_table(clients)
     (bucket := archive / "buckets" / table).mkdir(parents=True)
@@ -177,6 +184,7 @@ def test_a_bulk_put_goes_through_the_journal(archive, clients):
     assert [ids(client, table) for client in clients] == ["abcdef"] * 3
 
 
+@pytest.mark.slow
 def test_indexes_streams_and_triggers_follow_writes_of_any_region_across_a_split(cluster, clients):
     table, events = strong_table(clients, GlobalSecondaryIndexes=INDEXES, StreamSpecification=STREAM), []
     cluster.triggers.add(table, lambda event, _: events.extend(event["Records"]), starting_position="TRIM_HORIZON")
@@ -194,6 +202,7 @@ def test_indexes_streams_and_triggers_follow_writes_of_any_region_across_a_split
     assert all(each["dynamodb"]["ApproximateCreationDateTime"] > time.time() - 3600 for each in events)
 
 
+@pytest.mark.slow
 def test_an_index_that_is_added_later_reaches_every_region(clients):
     table = strong_table(clients, has_witness=True)
     put(clients[0], table)
@@ -211,6 +220,7 @@ def _index_states(client, table):
     return [each["IndexStatus"] for each in indexes]
 
 
+@pytest.mark.slow
 def test_a_throttled_write_happens_nowhere(cluster, clients):
     units = {"ReadCapacityUnits": 1000, "WriteCapacityUnits": 1}
     table, written = strong_table(clients, BillingMode="PROVISIONED", ProvisionedThroughput=units), []
@@ -227,6 +237,7 @@ def test_a_throttled_write_happens_nowhere(cluster, clients):
     assert ids(clients[1], table, ConsistentRead=True, ProjectionExpression="id") == "".join(written)
 
 
+@pytest.mark.slow
 def test_a_backup_has_the_other_regions_last_write_and_restores_to_a_plain_table(cluster, clients):
     writer, distant, _ = clients
     table = strong_table(clients)
@@ -241,6 +252,7 @@ def test_a_backup_has_the_other_regions_last_write_and_restores_to_a_plain_table
     assert (shown(distant, copy), ids(distant, copy), ids(writer, table)) == ((None, {}), "ab", "a")
 
 
+@pytest.mark.slow
 def test_an_export_has_the_other_regions_last_write(archive, cluster, clients):
     writer, distant, _ = clients
     table = strong_table(clients)
@@ -252,6 +264,7 @@ def test_an_export_has_the_other_regions_last_write(archive, cluster, clients):
     assert (export["ExportStatus"], export["ItemCount"]) == ("COMPLETED", 1)
 
 
+@pytest.mark.extended
 def test_a_region_that_is_cut_off_serves_only_eventual_reads_and_catches_up(cluster, clients):
     here, there, _ = clients
     table = strong_table(clients, has_witness=True)
@@ -266,6 +279,7 @@ def test_a_region_that_is_cut_off_serves_only_eventual_reads_and_catches_up(clus
     assert ids(here, table) == ids(there, table) == "ab"
 
 
+@pytest.mark.slow
 def test_the_console_shows_the_leader_and_a_silent_region(cluster, clients):
     table = strong_table(clients, has_witness=True)
     with closing(ConsoleSession(parse_endpoint(cluster.endpoint), HERE)) as session:
@@ -274,6 +288,7 @@ def test_the_console_shows_the_leader_and_a_silent_region(cluster, clients):
             eventually(lambda: session.details(table).journal == f"Led by {HERE}; {THIRD} does not answer")
 
 
+@pytest.mark.slow
 def test_a_creation_that_waits_for_a_region_can_be_given_up(cluster, clients):
     table = create_table(here := clients[0])
     with cluster.faults_in(THIRD).cut_region():
@@ -285,6 +300,7 @@ def test_a_creation_that_waits_for_a_region_can_be_given_up(cluster, clients):
     assert ids(here, table) == "a"
 
 
+@pytest.mark.slow
 def test_a_region_that_is_lost_does_not_keep_the_others_from_dissolving(cluster, clients):
     here, there, third = clients
     table = strong_table(clients)
@@ -303,6 +319,7 @@ def linked(tmp_path):
         yield running
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("mode", ["STRONG", "EVENTUAL"])
 def test_a_write_consumes_its_units_once_in_each_replica(linked, mode):
     def consumed(region):

@@ -35,6 +35,7 @@ def alike(clients: dict[str, Any], name: str, *regions: str) -> bool:
     return all(each == found[0] for each in found)
 
 
+@pytest.mark.rotating
 def test_three_regions_end_alike_and_two_go_on_without_the_third(clients: dict[str, Any]) -> None:
     name = create(clients[EAST])
     for n in range(30):

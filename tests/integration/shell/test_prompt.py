@@ -120,7 +120,7 @@ def test_the_demos_own_hints_lead_through_a_failover(tmp_path, monkeypatch):
     assert not list(Path().iterdir())
 
 
-@pytest.mark.extended
+@pytest.mark.rotating
 @pytest.mark.parametrize("end", ["hang up", "kill"])
 def test_the_demo_leaves_nothing_however_it_ends(end):
     with in_terminal(trizone_command("demo")) as terminal:
@@ -132,7 +132,7 @@ def test_the_demo_leaves_nothing_however_it_ends(end):
         eventually(lambda: not folder.exists() and not any(map(is_alive, pids)), timeout=60)
 
 
-@pytest.mark.extended
+@pytest.mark.rotating
 @pytest.mark.parametrize("path", ["README.md", "docs/using/sql.md"])
 def test_the_pages_transcripts_are_real(path):
     transcript = "".join(block for block in blocks(page(path), "text") if block.startswith("trizone> "))

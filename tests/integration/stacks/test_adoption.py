@@ -37,6 +37,7 @@ def existing(stack, suffix=SUFFIX, **properties):
     return name
 
 
+@pytest.mark.rotating
 @pytest.mark.parametrize("is_named", [True, False])
 def test_a_table_is_adopted_only_with_the_option(stack, cluster, tmp_path, capsys, is_named):
     def run(*words):
@@ -76,6 +77,7 @@ def test_what_the_template_does_not_mention_stays(stack, kind):
     assert "RecoveryPeriodInDays" in str(stack.dynamodb.describe_continuous_backups(TableName=name))
 
 
+@pytest.mark.rotating_repeats
 @pytest.mark.parametrize("on_failure", ["ROLLBACK", "DELETE", "DO_NOTHING"])
 def test_a_failed_adoption_never_deletes_the_table(stack, refuse, on_failure):
     name = existing(stack)
@@ -142,6 +144,7 @@ def test_a_retained_table_gives_a_warning_after_its_stack_is_forgotten(stack, cl
     assert retained in warning
 
 
+@pytest.mark.rotating_repeats
 @pytest.mark.parametrize(
     ("orders", "text"),
     [

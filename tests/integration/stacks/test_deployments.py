@@ -81,6 +81,7 @@ def test_a_new_table_has_all_its_properties_and_a_second_deployment_changes_noth
     assert stack.deploy(Orders=table(**EVERYTHING)) == "unchanged"
 
 
+@pytest.mark.rotating
 def test_settings_are_turned_on_and_off_in_place_and_others_tags_stay(stack):
     stack.deploy(Orders=table())
     name = stack.fill()
@@ -95,6 +96,7 @@ def test_settings_are_turned_on_and_off_in_place_and_others_tags_stay(stack):
     assert stack.items(name) == [ITEM]
 
 
+@pytest.mark.rotating
 def test_indexes_and_billing_change_in_updates_that_follow_at_once(stack):
     stack.deploy(Orders=table())
     stack.fill()
@@ -124,6 +126,7 @@ def test_a_change_that_must_fail_rolls_back_before_anything_is_done(stack):
     assert stack.deploy(Orders=table()) == "unchanged"
 
 
+@pytest.mark.rotating
 def test_a_late_failure_undoes_a_replacement_a_removal_and_changes_in_place(stack, refuse):
     before = {"Orders": table(), "Removed": table(), "Changed": table(indexes=["one"])}
     stack.deploy(**before)
@@ -235,6 +238,7 @@ def test_targets_and_policies_are_made_replaced_and_deleted(stack, cluster):
     ]
 
 
+@pytest.mark.rotating
 def test_a_mapping_follows_its_stream_also_through_a_rollback(stack, refuse):
     keys_only = {"StreamSpecification": {"StreamViewType": "KEYS_ONLY"}}
     stack.deploy(Orders=table(**STREAM), Audit=mapping(BatchSize=5))

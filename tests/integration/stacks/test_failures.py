@@ -60,6 +60,7 @@ def test_a_forced_deletion_leaves_the_table_that_cannot_go(stack):
     assert (stack.tables(), stack.items(name)) == ([name], [ITEM])
 
 
+@pytest.mark.rotating_repeats
 @pytest.mark.parametrize("then", ["delete", "remove", "retain"])
 def test_policies_hold_for_the_old_table_of_an_unfinished_replacement(stack, refuse, then):
     retained = {"DeletionPolicy": "Retain"}
@@ -161,6 +162,7 @@ def test_an_earlier_secret_stays_hidden_until_the_update_is_complete(stack, refu
     assert stack.describe()["Outputs"][0]["OutputValue"] == "first-word"
 
 
+@pytest.mark.rotating
 def test_a_stack_that_outgrows_its_row_rolls_back_and_can_be_deleted(stack, monkeypatch):
     monkeypatch.setattr(store, "ROW_BYTES_MAX", 2_500)
     stack.deploy(Orders=table())

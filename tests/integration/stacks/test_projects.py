@@ -140,6 +140,7 @@ def test_a_nested_functions_handler_runs_from_its_own_folder(cluster, folder, na
         run.stop()
 
 
+@pytest.mark.rotating
 def test_a_parents_handler_runs_although_its_child_has_an_error(cluster, folder, name):
     event = {"Stream": {"Fn::GetAtt": "Items.StreamArn"}, "StartingPosition": "TRIM_HORIZON"}
     properties = {"InlineCode": "def handle(*_): print('called')", "Runtime": "python3.12", "Handler": "index.handle"}

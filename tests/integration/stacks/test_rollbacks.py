@@ -248,6 +248,7 @@ def test_a_change_set_names_what_cannot_be_undone_in_its_order(stack):
     assert "with its waiting records" in stack.plan(template(Orders=BEFORE["Orders"]))["StatusReason"]
 
 
+@pytest.mark.rotating_repeats
 @both_positions(StrictRule.STARTING_POSITION_CHANGE)
 @pytest.mark.parametrize(("old", "new"), [("LATEST", "TRIM_HORIZON"), ("TRIM_HORIZON", "LATEST")])
 def test_a_new_starting_position_loses_no_record_and_is_refused_only_with_strict(request, strict, old, new):
@@ -321,6 +322,7 @@ def test_two_new_mappings_of_a_stream_and_function_are_named_by_their_logical_id
     assert "already exists: First" in stack.reason
 
 
+@pytest.mark.rotating_repeats
 @pytest.mark.parametrize("orders", [table(**NEW_IMAGE), table("sku", **STREAM)], ids=["stream", "table"])
 def test_a_replaced_mapping_stays_until_it_has_delivered_its_records(stack, cluster, orders):
     stack.deploy(Orders=table(**STREAM), Audit=mapping())
@@ -436,6 +438,7 @@ ROLE, UNKNOWN = {"Fn::GetAtt": ["Role", "Arn"]}, {"Fn::ImportValue": "missing"}
 ROLE_ARN, USER = "arn:aws:iam::000000000000:role/Role", "arn:aws:iam::000000000000:user/app"
 
 
+@pytest.mark.rotating_repeats
 @pytest.mark.parametrize(
     ("added", "expected"),
     [
@@ -457,6 +460,7 @@ def test_a_statement_with_an_unknown_value_leaves_the_rest_of_a_policy(stack, ad
     assert statements(stack) == [DENY, *expected]
 
 
+@pytest.mark.rotating_repeats
 @pytest.mark.parametrize(
     "unknown", [policy(DENY | {"Action": UNKNOWN}), {"ResourcePolicy": {"PolicyDocument": UNKNOWN}}]
 )

@@ -63,6 +63,7 @@ def family(cluster, tmp_path):
     return Family(cluster, tmp_path)
 
 
+@pytest.mark.rotating_repeats
 @both_positions(StrictRule.NESTED_RESOURCE_TWICE)
 def test_a_child_deploys_after_its_parent_unless_strict(request, tmp_path, strict):
     cluster = request.getfixturevalue("strict_cluster" if strict else "cluster")
@@ -107,6 +108,7 @@ def test_a_mapping_moves_without_its_table(family):
     assert (again.tables, list(again.skipped), family.contents()) == (family.first.tables, ["DbAudit"], ([ITEM], 2))
 
 
+@pytest.mark.rotating
 def test_an_export_moves_unless_another_stack_imports_another_value(family, cluster):
     sections = {"Outputs": {"Other": {"Value": "other", "Export": {"Name": family.table}}}}
     importer = StackDriver(cluster)
@@ -139,6 +141,7 @@ def test_a_takeover_warns_if_it_ends_the_retention_of_a_table(stack, cluster, tm
     assert any("no longer retained" in each for each in warnings) == (policy == "Delete")
 
 
+@pytest.mark.rotating
 def test_create_table_and_a_third_stack_are_refused(family, cluster):
     request = {name: value for name, value in table(TableName=family.table)["Properties"].items() if value}
     assert refusal(family.child.dynamodb.create_table, **request)[0] == "ResourceInUseException"
@@ -163,7 +166,7 @@ def test_after_a_failure_the_parent_keeps_everything(family, refuse, key, cause)
     assert [size for _, size in family.child.mappings()] == [100, 100]
 
 
-@pytest.mark.extended_once
+@pytest.mark.slow
 @pytest.mark.parametrize("has_parent_forgotten", [False, True])
 def test_the_next_deployment_finishes_an_interrupted_takeover(family, monkeypatch, has_parent_forgotten):
     take_over = StackOperation.take_over
@@ -180,6 +183,7 @@ def test_the_next_deployment_finishes_an_interrupted_takeover(family, monkeypatc
     assert (family.parent.delete(), family.contents()) == ("DELETE_COMPLETE", ([ITEM], 1))
 
 
+@pytest.mark.rotating
 def test_a_takeover_fails_if_the_parent_is_deleted_meanwhile(family, monkeypatch):
     take_over = StackOperation.take_over
 

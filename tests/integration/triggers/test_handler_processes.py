@@ -95,6 +95,7 @@ def handler(*_):
         assert await run.result() == [ACCESS.endpoint, "eu-west-1", "local", None, "true"]
 
 
+@pytest.mark.rotating_repeats
 @needs_node
 @pytest.mark.parametrize(
     ("file", "name", "source"),
@@ -131,6 +132,7 @@ async def test_a_handler_may_replace_the_http_client(tmp_path):
         assert await run.result() == 1
 
 
+@pytest.mark.rotating
 @needs_node
 async def test_errors_of_node_handlers(tmp_path):
     async with handler_in(tmp_path, {"app.js": "exports.handler = (e, c, done) => eval(e.Records[0].code)"}) as run:

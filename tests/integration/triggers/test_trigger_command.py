@@ -80,6 +80,7 @@ def test_complaint_no_local_triggers_one_command_runs_a_handler_and_a_restart_re
         assert run.stop(signal.SIGTERM) == 0
 
 
+@pytest.mark.rotating
 def test_complaint_cannot_tell_whether_the_handler_ran(trizone_cluster, trizone_client, capsys, tmp_path):
     create(trizone_client)
     with trigger_run(trizone_cluster.endpoint, "--retries", "0") as run:
@@ -124,6 +125,7 @@ def test_a_killed_command_leaves_no_child(trizone_cluster, trizone_client):
     eventually(lambda: is_gone(pid))
 
 
+@pytest.mark.rotating
 def test_a_running_commands_options_and_a_disabled_stream_are_left_alone(trizone_cluster, trizone_client, capsys):
     create(trizone_client, stream=False)
     with trigger_run(trizone_cluster.endpoint, "--enable-stream") as first:
@@ -213,6 +215,7 @@ def test_a_second_command_takes_over_a_mapping_of_the_api(trizone_cluster, trizo
             second.line_with("| got 1")
 
 
+@pytest.mark.rotating
 def test_the_handler_gets_the_key_that_the_cluster_needs(capsys, monkeypatch):
     with Cluster(credentials=("admin", "secret")) as cluster:
         create(client := cluster.client())

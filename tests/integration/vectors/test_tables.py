@@ -84,6 +84,7 @@ def inserts(table, keys):
     return [insert(table, key) for key in keys]
 
 
+@pytest.mark.rotating_repeats
 @pytest.mark.parametrize(
     ("operation", "member", "writes"),
     [
@@ -110,6 +111,7 @@ def test_a_statement_reports_its_bytes(client):
         assert consumed["VectorIndexes"] == {"near": {"VectorWriteRequestBytes": 1024}}
 
 
+@pytest.mark.rotating_repeats
 @pytest.mark.parametrize("number", ["1", "1.23456789012345"])
 def test_the_table_charges_an_indexed_vector_as_floats_whatever_its_digits(client, number):
     table = new_table(client, index(Dimensions=1000), index("second", Dimensions=1000))
@@ -128,6 +130,7 @@ def with_vectors(client, number):
     return request["TableName"]
 
 
+@pytest.mark.rotating_repeats
 @pytest.mark.parametrize("number", ["0", "1.23456789012345"])
 def test_every_read_charges_an_indexed_vector_as_floats(client, number):
     table = with_vectors(client, number)

@@ -40,6 +40,7 @@ def check(seed: int, size: int, *, trims: bool) -> Membership:
 
 
 @pytest.mark.extended
+@pytest.mark.rotating_repeats
 @pytest.mark.parametrize("trims", [False, True])
 @pytest.mark.parametrize("size", [3, 5])
 @pytest.mark.parametrize("seed", tiered([0], slow=[1]))
@@ -55,7 +56,7 @@ def test_membership_changes_are_safe_for_many_seeds(seed: int, size: int, trims:
     check(seed, size, trims=trims)
 
 
-@pytest.mark.extended
+@pytest.mark.rotating
 def test_the_same_seed_gives_the_same_history() -> None:
     """A failure can be repeated from its seed."""
     first, second = storm(98, 3), storm(98, 3)

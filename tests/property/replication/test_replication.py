@@ -34,6 +34,7 @@ def trims(world: World) -> None:
 
 
 @pytest.mark.extended
+@pytest.mark.rotating_repeats
 @pytest.mark.parametrize("size", [3, 5])
 @pytest.mark.parametrize("seed", tiered([200, 201], slow=[202, 203]))
 def test_snapshots_restore_replicas_that_fell_behind_or_lost_their_state(seed: int, size: int) -> None:

@@ -67,7 +67,7 @@ def answered(target: bytes, body: bytes) -> HttpResponse:
     return answer
 
 
-@pytest.mark.extended
+@pytest.mark.rotating
 @given(st.sampled_from(TARGETS), json_values)
 @examples(400)
 def test_any_json(target: bytes, body: Any) -> None:
@@ -76,7 +76,7 @@ def test_any_json(target: bytes, body: Any) -> None:
     assert isinstance(orjson.loads(answer.body), dict)
 
 
-@pytest.mark.extended
+@pytest.mark.rotating
 @given(st.sampled_from(TARGETS), json_objects)
 @examples(800)
 def test_any_members(target: bytes, body: dict[str, Any]) -> None:

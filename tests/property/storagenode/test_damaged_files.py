@@ -13,6 +13,7 @@ from tests.support.tiers import tiered
 pytestmark = pytest.mark.extended
 
 
+@pytest.mark.rotating
 @pytest.mark.timeout(1200)
 @pytest.mark.parametrize("each", tiered([3], soak=[100]))
 def test_damage_is_noticed_before_it_is_served(each):

@@ -242,14 +242,14 @@ def open_log(disk: Disk, *, machine_crashed: bool) -> tuple[NodeLog, Recovered]:
     return NodeLog.open(disk, "log", machine_crashed=machine_crashed, segment_bytes=SEGMENT)
 
 
-@pytest.mark.extended
+@pytest.mark.rotating
 @examples(60)
 @given(seeds)
 def test_every_flushed_record_comes_back_and_nothing_else(seed: int) -> None:
     use_and_crash(seed, trims=False)
 
 
-@pytest.mark.extended
+@pytest.mark.rotating
 @examples(100)
 @given(seeds)
 @example(3164)  # a membership came back whose entry was replaced, as only the checkpoint still knew of it

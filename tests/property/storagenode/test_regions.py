@@ -11,6 +11,7 @@ pytestmark = pytest.mark.extended
 SEEDS = 60
 
 
+@pytest.mark.rotating_repeats
 @pytest.mark.parametrize("first", range(0, SEEDS, 10))
 def test_regions_end_with_the_last_writers_item(first: int) -> None:
     dropped = 0

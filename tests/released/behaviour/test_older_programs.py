@@ -69,6 +69,7 @@ def test_a_deny_without_a_version_holds_on_a_strict_cluster_and_is_named(tmp_pat
     assert "policy pay of user ada, statement 2: with the setting strict" in logs
 
 
+@pytest.mark.rotating
 def test_unchanged_code_passes_with_a_baseline_that_could_not_exercise_its_site(tmp_path):
     (tmp_path / "shelf.py").write_text(SHELF)
     (tmp_path / "test_shelf.py").write_text(SHELF_TEST)
@@ -84,6 +85,7 @@ def test_children_start_beside_mocks_and_can_keep_a_stubs_endpoint(tmp_path):
     assert output.count("Warning: a child process") == output.count("instead of 127.0.0.1:7;") == 1
 
 
+@pytest.mark.rotating
 def test_a_table_of_motos_cloudformation_can_be_created_again(tmp_path):
     output = run_suite(tmp_path, *PYTEST, "--trizone", "repeated_setup.py")
     assert "\n6 passed" in output, output

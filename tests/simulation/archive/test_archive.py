@@ -140,6 +140,7 @@ def run(story, auto_admins=1):
     assert errors == []
 
 
+@pytest.mark.rotating
 def test_an_outage_with_two_splits_delays_no_write_and_loses_nothing():
     async def story(world):
         await world.recover()
@@ -163,6 +164,7 @@ def test_an_outage_with_two_splits_delays_no_write_and_loses_nothing():
     run(story)
 
 
+@pytest.mark.rotating
 def test_a_sealed_partition_stays_until_the_archive_has_recorded_its_children(monkeypatch):
     """The archive reads up to the seal before the catalog has it, and is away when the children appear."""
 
@@ -190,6 +192,7 @@ def test_a_sealed_partition_stays_until_the_archive_has_recorded_its_children(mo
     run(story)
 
 
+@pytest.mark.rotating
 def test_a_long_outage_costs_the_window_and_neither_the_disk_nor_a_backup():
     async def story(world):
         await world.put("a")
@@ -209,6 +212,7 @@ def test_a_long_outage_costs_the_window_and_neither_the_disk_nor_a_backup():
     run(story)
 
 
+@pytest.mark.rotating
 def test_objects_that_no_window_or_backup_needs_are_deleted():
     async def story(world):
         await world.put("a")
@@ -422,6 +426,7 @@ class TestMutants(CheapMutantTests):
     mutants = MUTANTS
 
 
+@pytest.mark.rotating_repeats
 @pytest.mark.parametrize("merge_reorders", [False, True])
 def test_merged_runs_keep_the_order_of_an_items_changes(monkeypatch, merge_reorders):
     monkeypatch.setattr("trizone.cluster.archive.manifest.MERGED_RUNS", 2)
@@ -442,6 +447,7 @@ def test_merged_runs_keep_the_order_of_an_items_changes(monkeypatch, merge_reord
     run(story)
 
 
+@pytest.mark.rotating
 @pytest.mark.parametrize(("location", "problem"), [("", "no archive"), ("file:///other", "marker")])
 def test_a_start_with_a_wrong_archive_setting_keeps_the_window(location, problem):
     async def story(world):

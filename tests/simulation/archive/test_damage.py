@@ -75,6 +75,7 @@ def variants(objects, kind):
         yield from ((key, others | change) for change in changes[kind])
 
 
+@pytest.mark.rotating
 @pytest.mark.parametrize("kind", tiered(["deleted"], slow=["stray", "shortened", "flipped", "duplicated"]))
 def test_verify_predicts_every_restore(kind):
     objects, catalog, backups, moments = small_archive()
@@ -145,6 +146,7 @@ def damage_first_run(objects):
     return key.rpartition("/")[2]
 
 
+@pytest.mark.rotating_repeats
 @pytest.mark.parametrize("finder", ["restore", "restore on a released router", "backup"])
 def test_damage_to_a_shared_snapshot_is_reported_and_spares_the_next_backup(finder, monkeypatch):
     if finder == "restore on a released router":  # it leaves the job's damaged_object empty
@@ -204,6 +206,7 @@ def test_a_restore_that_loses_an_item_fails_and_shows_in_the_status(monkeypatch,
     run(story)
 
 
+@pytest.mark.rotating
 def test_backups_outlive_all_of_their_tables_manifests():
     async def story(copy, objects):
         await copy.note_moment()
@@ -255,6 +258,7 @@ def test_damage_before_a_deletion_is_mended_or_keeps_the_system_backup_unfinishe
     run(story)
 
 
+@pytest.mark.rotating
 def test_a_refused_restore_never_starts():
     async def story(copy, _):
         await copy.back_up()
@@ -272,6 +276,7 @@ def test_a_refused_restore_never_starts():
     run(story)
 
 
+@pytest.mark.rotating
 def test_a_node_that_takes_seconds_for_each_reply_is_archived(monkeypatch):
     async def story(copy, _):
         await copy.note_moment()

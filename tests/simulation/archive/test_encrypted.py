@@ -80,6 +80,7 @@ async def assert_not_deleted(copy):
         assert (await copy.client.call("DeleteTable", {"TableName": TABLE})).error == "ResourceInUseException"
 
 
+@pytest.mark.rotating
 def test_a_backup_keeps_its_key_and_the_window_follows_the_table():
     async def story(copy, _objects):
         await copy.note_moment()
@@ -103,6 +104,7 @@ def test_a_backup_keeps_its_key_and_the_window_follows_the_table():
     run_encrypted(story)
 
 
+@pytest.mark.rotating
 def test_a_locked_table_loses_no_history_and_holds_up_no_other():
     async def story(copy, _objects):
         await copy.call("UpdateTable", TableName=TABLE, SSESpecification=under(FIRST))
@@ -130,6 +132,7 @@ def test_a_locked_table_loses_no_history_and_holds_up_no_other():
     run_encrypted(story)
 
 
+@pytest.mark.rotating
 def test_a_locked_table_is_deleted_and_its_last_backup_waits_for_the_key():
     async def story(copy, _objects):
         await copy.call("UpdateTable", TableName=TABLE, SSESpecification=under(FIRST))
@@ -145,6 +148,7 @@ def test_a_locked_table_is_deleted_and_its_last_backup_waits_for_the_key():
     run_encrypted(story)
 
 
+@pytest.mark.rotating
 def test_plain_objects_stay_readable_and_are_reported_until_they_are_gone():
     async def story(copy, objects):
         await copy.note_moment()
@@ -233,6 +237,7 @@ def test_a_table_that_is_unlocked_during_its_deletion_leaves_all_its_writes(monk
     run_encrypted(story)
 
 
+@pytest.mark.rotating
 def test_a_fork_reports_the_plain_backups_that_it_has_not_copied_yet():
     async def story(fork, _objects):
         async with parted(fork, "tight") as (_, disk):
@@ -246,6 +251,7 @@ def test_a_fork_reports_the_plain_backups_that_it_has_not_copied_yet():
     run(story)
 
 
+@pytest.mark.rotating
 @pytest.mark.parametrize("locked", [False, True])
 def test_a_deletion_waits_for_the_first_encrypted_snapshot(monkeypatch, locked):
     """Otherwise it would leave a plain system backup, which nobody can delete."""

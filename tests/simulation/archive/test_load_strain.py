@@ -65,6 +65,7 @@ def stalled_indexes_of_the_copy():
     return patch.object(IndexSender, "send", lambda feed: feed.hosted.partition.schema.name == "copy" or send(feed))
 
 
+@pytest.mark.rotating_repeats
 @pytest.mark.parametrize("kind", ["import", "restore"])
 def test_a_loaded_table_opens_only_once_its_index_is_complete_and_verified(kind):
     async def story(ward):
@@ -80,6 +81,7 @@ def test_a_loaded_table_opens_only_once_its_index_is_complete_and_verified(kind)
     run(story, partitions=1)
 
 
+@pytest.mark.rotating_repeats
 @pytest.mark.parametrize("kind", ["import", "restore"])
 def test_a_load_does_not_pile_up_changes_for_an_index_that_lags(kind):
     async def story(ward):
@@ -111,6 +113,7 @@ def test_deleting_the_table_cancels_its_import(step):
     run(story, partitions=1)
 
 
+@pytest.mark.rotating_repeats
 @pytest.mark.parametrize("step", ["_send", "raise_fence"])
 @pytest.mark.parametrize("deleted", ["index", "table"])
 def test_a_backfill_whose_target_is_deleted_holds_up_no_compaction(deleted, step):

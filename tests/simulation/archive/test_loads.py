@@ -52,6 +52,7 @@ async def load(ward, kind):
     return {"TableName": TABLE, "IndexName": "copy"} if kind == "index" else {"TableName": "copy"}
 
 
+@pytest.mark.rotating_repeats
 @pytest.mark.parametrize("kind", tiered(["import"], extended=["restore", "index"]))
 def test_a_store_that_loses_a_loaded_row_is_noticed_before_it_serves(kind):
     check, harmed = LoadChecks._check, []

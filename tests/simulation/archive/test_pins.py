@@ -47,6 +47,7 @@ def pins(objects):
     return {key for key in objects if key.startswith("pins/")}
 
 
+@pytest.mark.rotating
 def test_a_full_disk_frees_what_a_fork_needs_only_after_it_has_copied(monkeypatch):
     logged = []
     monkeypatch.setattr("trizone.autoadmin.archive.archiver._log.warning", lambda text, *at: logged.append(text % at))
@@ -159,6 +160,7 @@ def test_a_pin_keeps_merged_changes_until_the_operator_deletes_it():
     run(story)
 
 
+@pytest.mark.rotating
 def test_a_fork_that_gives_up_what_it_inherits_stops_waiting_for_space():
     async def story(fork, objects):
         await fork.note_moment()
@@ -197,6 +199,7 @@ def test_a_restore_from_the_former_folder_keeps_the_pin(monkeypatch):
     run(story)
 
 
+@pytest.mark.rotating
 @pytest.mark.parametrize("sign", ["status", "pin"])
 def test_a_fork_lets_go_of_its_parent_only_when_its_own_folder_is_whole(sign):
     async def story(fork, objects):
@@ -278,6 +281,7 @@ def test_a_fork_needs_its_parent_until_an_inherited_system_backup_is_finished(mo
     run(story)
 
 
+@pytest.mark.rotating
 def test_a_fork_of_a_fork_restores_what_only_the_middle_history_still_has():
     async def story(fork, _):
         async with parted(fork, "reserve") as (other, disk):
@@ -308,6 +312,7 @@ def test_a_fork_that_cannot_pin_still_copies_its_catalog():
     run(story)
 
 
+@pytest.mark.rotating
 def test_pins_that_cannot_be_deleted_do_not_pile_up_and_end_after_the_copy():
     async def story(fork, objects):
         refuse(fork.world.store, "delete", "pins/")

@@ -122,6 +122,7 @@ async def test_backups_go_on_while_the_archive_refuses_deletions(site):
     assert_only(site, await back_up(site))
 
 
+@pytest.mark.rotating
 @simulated
 async def test_stalled_runs_are_cleared_away_and_do_not_count_when_they_resume(site):
     good, store = await back_up(site), site.cluster.storage.archive

@@ -92,6 +92,7 @@ def test_locked_stacks_stay_in_the_latest_state_and_hold_up_no_table():
     run(story, encrypted=True)
 
 
+@pytest.mark.rotating
 def test_stacks_are_read_no_faster_while_an_upload_keeps_failing(monkeypatch):
     async def story(copy, _objects):
         await copy.note_moment()

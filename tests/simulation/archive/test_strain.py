@@ -33,6 +33,7 @@ from trizone.router.backups.other_regions import OtherRegion
 pytestmark = pytest.mark.extended
 
 
+@pytest.mark.rotating
 @pytest.mark.parametrize("disk", ["with links", "nearly full", pytest.param("refusing copies", marks=pytest.mark.slow)])
 def test_a_fork_on_a_full_disk_keeps_its_backups(disk):
     async def story(original, objects):
@@ -87,6 +88,7 @@ def test_a_fork_on_a_full_disk_keeps_its_backups(disk):
     run(story)
 
 
+@pytest.mark.rotating
 def test_each_lost_backup_manifest_keeps_its_objects():
     async def story(copy, objects):
         lost = {}

@@ -111,6 +111,7 @@ def run(story, seed=1, auto_admins=1):
     run_virtual(whole())
 
 
+@pytest.mark.rotating_repeats
 @pytest.mark.parametrize("seed", tiered([1], soak=range(2, 8)))
 @pytest.mark.parametrize("fault", tiered(["router", "store"], slow=["auto-admin", "nodes", "power", "cut"]))
 def test_every_item_is_imported_and_exported_once_despite_a_fault(fault, seed):
@@ -163,6 +164,7 @@ def test_a_long_outage_fails_an_import_and_opens_its_table(monkeypatch):
     run(story)
 
 
+@pytest.mark.rotating
 def test_a_resumed_bulk_put_does_not_undo_later_writes():
     async def story(world):
         await world.call("CreateTable", **TABLE)
@@ -181,6 +183,7 @@ def test_a_resumed_bulk_put_does_not_undo_later_writes():
     run(story)
 
 
+@pytest.mark.rotating
 def test_a_router_does_not_take_a_job_over_because_of_its_own_stall():
     async def story(world):
         world.bucket.delay_s = 2
@@ -246,6 +249,7 @@ def test_only_auto_admin_can_say_that_a_job_does_not_exist():
     run(story)
 
 
+@pytest.mark.rotating
 @pytest.mark.parametrize("noun", tiered(["Import"], extended=["BulkOperation"]))
 def test_an_object_that_changes_before_a_job_resumes_is_counted_once(noun):
     async def story(world):

@@ -70,6 +70,7 @@ async def a_wrong_router_starts_before_the_nodes(copy, _):
 
 
 @pytest.mark.extended
+@pytest.mark.rotating_repeats
 @pytest.mark.parametrize(
     "story", [one_zone_goes_on_alone, one_zone_returns_first, a_laptop_sleeps, a_wrong_router_starts_before_the_nodes]
 )

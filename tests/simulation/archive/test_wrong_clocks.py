@@ -433,6 +433,7 @@ MUTANTS.add(
 
 
 @pytest.mark.extended
+@pytest.mark.rotating_repeats
 @pytest.mark.parametrize("name", STORIES)
 def test_wrong_clocks_cost_no_data(name):
     STORIES[name]()

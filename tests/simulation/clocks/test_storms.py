@@ -23,12 +23,14 @@ HARMS = {
 BEHIND_BESIDE_ONE_ZONE = ClocksPlan(offset_s=-DAY_S, is_lasting=True, zone_down=True, kills=True)
 
 
+@pytest.mark.rotating
 @pytest.mark.parametrize("seed", tiered(extended=fresh_seeds(1), slow=range(1, 9), soak=range(9, 201)))
 def test_no_guarantee_is_broken(seed):
     outcome = run_clocks(seed, for_seed(draw_clocks(seed), seed))
     assert not outcome.violations, outcome.report()
 
 
+@pytest.mark.rotating_repeats
 @pytest.mark.parametrize("harm", tiered(["has expired"], extended=HARMS))
 def test_one_wrong_clock_does_no_harm(harm):
     outcome = run_clocks(1, HARMS[harm])

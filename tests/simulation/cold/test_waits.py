@@ -109,6 +109,7 @@ async def test_a_disk_whose_reads_hang_loses_its_leaders_and_keeps_no_request(wo
         assert await until(lambda: leader.node.impairment.reason == "hung-disk", 2 * HUNG_AFTER_S)
 
 
+@pytest.mark.rotating
 @cold_story
 async def test_followers_that_wait_for_pages_hold_few_entries_and_follow_other_tables(world, coldness, leader):
     first, second = others(world, leader)

@@ -43,6 +43,7 @@ def run(story: Callable[[AutoAdmins], Coroutine[Any, Any, None]], seed: int = 1)
     return run_virtual(whole())
 
 
+@pytest.mark.rotating_repeats
 @pytest.mark.parametrize("seed", [1, 2])
 def test_no_acknowledged_table_is_lost_or_made_twice_while_leaders_die(seed: int) -> None:
     async def story(made: AutoAdmins) -> None:
@@ -91,6 +92,7 @@ def test_members_find_each_other_again_after_all_of_them_have_died() -> None:
     run(story)
 
 
+@pytest.mark.rotating_repeats
 @pytest.mark.parametrize("trimmed", [False, True])
 def test_a_member_that_lost_its_disk_comes_back_as_another_and_counts_again(
     trimmed: bool, monkeypatch: pytest.MonkeyPatch
@@ -177,6 +179,7 @@ def test_all_members_may_lose_their_disks_and_take_what_the_nodes_hold() -> None
     run(story)
 
 
+@pytest.mark.rotating
 def test_nobody_begins_anew_while_one_member_still_holds_state(caplog: pytest.LogCaptureFixture) -> None:
     async def story(made: AutoAdmins) -> None:
         await made.start()
@@ -259,6 +262,7 @@ def test_a_router_starts_and_serves_while_every_auto_admin_is_down() -> None:
     run(story)
 
 
+@pytest.mark.rotating
 def test_a_routers_status_lists_it_once_before_and_after_it_finds_a_new_leader() -> None:
     async def story(made: AutoAdmins) -> None:
         await made.start()
@@ -334,6 +338,7 @@ def scheduled_runs(topology):
     return [each.run.name for history in ACTIVITIES.all(topology.records).values() for each in history if each.run]
 
 
+@pytest.mark.rotating
 @pytest.mark.parametrize("moment", ["before", "proposed", "committed"])
 def test_a_scheduled_action_is_neither_lost_nor_repeated_by_a_failover(moment: str) -> None:
     target = {

@@ -21,6 +21,7 @@ def commits(member):
     return {hosted.partition_id: hosted.replica.commit for hosted in member.node.replicas}
 
 
+@pytest.mark.rotating_repeats
 @pytest.mark.parametrize("source", ["log", "snapshot", "empty disk"])
 def test_a_node_is_in_sync_only_with_the_writes_that_it_missed(source):
     async def story(world):

@@ -44,6 +44,7 @@ async def planned_change(world):
 
 
 @pytest.mark.extended
+@pytest.mark.rotating_repeats
 @pytest.mark.parametrize("change", [requested_change, registration, planned_change])
 def test_a_full_disk_delays_a_change_and_is_not_logged_as_a_bug(change):
     async def story(world):

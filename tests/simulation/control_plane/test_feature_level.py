@@ -55,6 +55,7 @@ def test_a_new_cluster_starts_at_the_newest_level_and_never_loses_it() -> None:
 
 
 @pytest.mark.extended
+@pytest.mark.rotating_repeats
 @pytest.mark.parametrize("kind", REPORTERS)
 def test_an_older_process_holds_the_level_and_is_refused_once_it_has_risen(
     kind: str, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
@@ -100,7 +101,7 @@ def test_a_node_that_is_down_holds_the_level() -> None:
     run(story, EAST)
 
 
-@pytest.mark.extended
+@pytest.mark.rotating
 def test_a_linked_region_holds_the_level_even_while_the_replicator_is_down() -> None:
     async def story(regions: LinkedRegions) -> None:
         await limit(regions, 0, EAST, WEST)
@@ -117,7 +118,7 @@ def test_a_linked_region_holds_the_level_even_while_the_replicator_is_down() -> 
     run(story, EAST, WEST)
 
 
-@pytest.mark.extended
+@pytest.mark.rotating
 def test_a_hold_survives_a_failover_and_delays_a_linked_regions_features() -> None:
     async def story(regions: LinkedRegions) -> None:
         east = regions.clusters[EAST]

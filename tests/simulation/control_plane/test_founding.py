@@ -26,6 +26,7 @@ pytestmark = pytest.mark.extended
 SEEDS = tiered([1], soak=range(2, 11))
 
 
+@pytest.mark.rotating_repeats
 @pytest.mark.parametrize("seed", SEEDS)
 @pytest.mark.parametrize("name", STORIES)
 def test_the_table_serves_and_no_epoch_is_led_twice(name, seed):
@@ -72,6 +73,7 @@ def test_a_replica_that_opens_slowly_has_the_newest_description_of_its_table():
     assert run_founding(1, story) == []
 
 
+@pytest.mark.rotating
 def test_many_new_replicas_open_in_turns():
     async def story(world):
         await world.node(FIRST).crash()

@@ -44,6 +44,7 @@ def test_a_drained_nodes_replicas_move_under_writes(seed: int) -> None:
 
 
 @pytest.mark.extended
+@pytest.mark.rotating_repeats
 @pytest.mark.parametrize("power_lost", [False, True])
 def test_nodes_crash_while_replicas_move(power_lost: bool) -> None:
     """Whoever dies in the middle, the one that leads, the one that is filled, or the one that leaves: it goes on."""
@@ -98,7 +99,7 @@ def test_a_lost_nodes_replicas_are_made_anew(restarts: bool) -> None:
     run((1, 3, 1), story, seed=4)
 
 
-@pytest.mark.extended
+@pytest.mark.rotating
 def test_a_log_replica_that_has_forgotten_writes_does_not_vote() -> None:
     async def story(made: MovingCluster) -> None:
         await made.write(300)
@@ -117,7 +118,7 @@ def test_a_log_replica_that_has_forgotten_writes_does_not_vote() -> None:
     run((1, 3, 1), story, seed=4)
 
 
-@pytest.mark.extended
+@pytest.mark.rotating
 def test_full_replicas_take_the_node_of_log_replicas_when_the_other_spare_node_is_lost() -> None:
     async def story(made: MovingCluster) -> None:
         await made.write(300)
@@ -137,7 +138,7 @@ def test_full_replicas_take_the_node_of_log_replicas_when_the_other_spare_node_i
     run((1, 3, 1), story, seed=4)
 
 
-@pytest.mark.extended
+@pytest.mark.rotating
 def test_a_log_replica_brings_another_up_to_date() -> None:
     """What only the leader and a log replica had is served, by the one that was away, after the leader has died too."""
 
@@ -159,7 +160,7 @@ def test_a_log_replica_brings_another_up_to_date() -> None:
     run((1, 3, 1), story, seed=5)
 
 
-@pytest.mark.extended
+@pytest.mark.rotating
 def test_a_node_with_an_empty_disk_fills_itself() -> None:
     """It is a new node in the place of the old one, and gets new replicas; the old ones are never waited for."""
 

@@ -25,6 +25,7 @@ async def isolate(world, node):
             world.cluster.network.cut(node.name, other.name)
 
 
+@pytest.mark.rotating_repeats
 @pytest.mark.parametrize("silence", [crash, isolate])
 @pytest.mark.parametrize("seed", range(3))
 def test_a_leader_keeps_serving_when_its_preferred_successor_falls_silent(seed, silence):

@@ -24,6 +24,7 @@ async def freeze(members, seconds):
         member.process.resume()
 
 
+@pytest.mark.rotating_repeats
 @pytest.mark.parametrize("seed", [1, 2])
 @pytest.mark.parametrize("failure", ["all stall", "slow links"])
 def test_auto_admin_keeps_its_leader(failure, seed):
@@ -45,6 +46,7 @@ def test_auto_admin_keeps_its_leader(failure, seed):
     run_virtual(story())
 
 
+@pytest.mark.rotating_repeats
 @pytest.mark.parametrize("failure", ["killed", "frozen", "slow", "two killed", "router stalls"])
 def test_a_router_is_isolated_only_while_no_node_answers(failure):
     async def story(world):

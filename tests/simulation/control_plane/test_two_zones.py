@@ -65,6 +65,7 @@ async def whole_again(world):
     await world.check_items()
 
 
+@pytest.mark.rotating
 @pytest.mark.parametrize("moment", ["unnoticed", "noticed", "auto-admin restarted"])
 def test_tables_indexes_transactions_restores_imports_and_splits_work_on_two_zones(moment):
     async def story(world):

@@ -78,12 +78,14 @@ async def a_survivor_lags(misses, offline, site):
     await site.becomes_whole()
 
 
+@pytest.mark.rotating_repeats
 @pytest.mark.parametrize("offline", [False, True], ids=["cluster", "node"])
 @pytest.mark.parametrize("misses", [misses_writes, misses_two_splits, misses_a_table])
 def test_all_that_follows_a_table_agrees_with_a_survivor_that(misses, offline):
     tell(partial(a_survivor_lags, misses, offline))
 
 
+@pytest.mark.rotating
 @pytest.mark.parametrize("index_lags", [False, True], ids=["table", "index"])
 def test_an_index_follows_its_table_from_another_survivor(index_lags):
     async def story(site):
@@ -172,6 +174,7 @@ async def a_sealed_parent_has_a_child_that_was_moved_away(site):
     assert await site.scan() == sorted(written)
 
 
+@pytest.mark.rotating
 def test_a_sealed_parent_supplies_a_child_that_was_moved_away():
     tell(a_sealed_parent_has_a_child_that_was_moved_away, zones=(2, 2, 1))
 
@@ -200,6 +203,7 @@ def test_a_data_key_that_only_the_survivor_has_is_kept():
     tell(story, encrypted=True)
 
 
+@pytest.mark.rotating
 @pytest.mark.parametrize("story", [one_child_survives, a_majority_is_left_alone, a_survivor_is_silent])
 def test_with_two_nodes_in_the_zone(story):
     tell(story, zones=(2, 1, 1))
@@ -340,6 +344,7 @@ async def the_operator_forces_only_one_table(site):
     await site.check()
 
 
+@pytest.mark.rotating_repeats
 @pytest.mark.parametrize(
     "story",
     [
@@ -378,6 +383,7 @@ REPLACING = {
 }
 
 
+@pytest.mark.rotating
 @pytest.mark.parametrize("offline", [False, True], ids=["cluster", "node"])
 @pytest.mark.parametrize("splits", [False, True], ids=["moved", "moved and split"])
 def test_a_replaced_replica_stays_while_it_may_be_the_last(splits, offline):

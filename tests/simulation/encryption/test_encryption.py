@@ -18,6 +18,7 @@ from tests.support.waiting import until
 pytestmark = pytest.mark.extended
 
 
+@pytest.mark.rotating_repeats
 @pytest.mark.parametrize("story", STORIES)
 def test_story(story):
     tell(story)

@@ -59,6 +59,7 @@ async def keyless_follower(made):
     return keyless
 
 
+@pytest.mark.rotating_repeats
 @pytest.mark.parametrize("ending", ["keys arrive", "key is disabled", "node dies"])
 def test_a_replica_with_keys_is_not_given_up_for_one_without(ending):
     async def story(made):
@@ -88,6 +89,7 @@ def test_a_replica_with_keys_is_not_given_up_for_one_without(ending):
     tell(story, zones=(2, 1, 1))
 
 
+@pytest.mark.rotating
 def test_the_first_keys_arrive_between_a_seal_and_its_children():
     open_children = Children.open
 

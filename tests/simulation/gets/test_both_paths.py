@@ -81,7 +81,7 @@ def compare(story, **settings):
     return Counter(orjson.loads(body).get("__type", "").rpartition("#")[2] for _, body, _ in answers), grouped
 
 
-@pytest.mark.extended
+@pytest.mark.rotating
 @pytest.mark.parametrize("auth", ["off", "warn", "enforce"])
 def test_responses_permissions_and_metrics_are_the_same(auth):
     async def story(shop):
@@ -122,6 +122,7 @@ def test_the_same_gets_are_throttled_and_each_is_counted_once(consistent):
 
 
 @pytest.mark.extended
+@pytest.mark.rotating_repeats
 @pytest.mark.parametrize("kind", ["throttle", "internal-error", "key-disabled"])
 def test_the_same_gets_meet_a_fault_of_the_router(kind):
     async def story(shop):

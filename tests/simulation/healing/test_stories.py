@@ -296,7 +296,7 @@ async def test_restarts_and_splits_are_no_rollback(table):
     assert not table.link(EAST, WEST).generation, "a healthy link was refilled"
 
 
-@story()
+@story(tier=pytest.mark.extended)
 async def test_the_operator_decides_if_both_went_back(table):
     """WEST never sees the item or its tombstone again, and must still not take it for a new one."""
     west = table.copy(WEST)

@@ -11,6 +11,7 @@ from tests.support.waiting import until
 pytestmark = pytest.mark.extended
 
 
+@pytest.mark.rotating
 def test_a_copy_of_a_region_changes_no_other():
     run(a_copy_of_a_region_reaches_another, EAST, WEST)
 
@@ -30,6 +31,7 @@ async def arrives(regions, key, region):
     return await until(is_there, 10, 0.5)
 
 
+@pytest.mark.rotating
 def test_regions_that_are_forked_together_leave_only_the_third():
     async def story(regions):
         await regions.start()
@@ -47,6 +49,7 @@ def test_regions_that_are_forked_together_leave_only_the_third():
     run(story, EAST, WEST, SOUTH)
 
 
+@pytest.mark.rotating
 def test_a_forks_strong_table_becomes_a_plain_one():
     async def story(regions):
         await regions.start()

@@ -18,12 +18,14 @@ STORIES = [
 ]
 
 
+@pytest.mark.rotating_repeats
 @pytest.mark.parametrize("story", STORIES)
 def test_story(story):
     run_story(1, story)
 
 
 @pytest.mark.extended
+@pytest.mark.rotating_repeats
 @pytest.mark.parametrize("seed", [1, 2, *fresh_seeds(1)])
 def test_shuffled_addresses_clones_and_kills_leave_the_cluster_linearizable_and_live(seed):
     outcome = run_identity(seed)

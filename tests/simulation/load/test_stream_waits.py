@@ -54,6 +54,7 @@ async def timed(awaited):
     return await awaited, asyncio.get_running_loop().time() - began
 
 
+@pytest.mark.rotating
 def test_a_wait_ends_with_a_commit_or_its_time_and_is_neither_load_nor_slow(caplog):
     async def story(table):
         waiter = await Waiter.of(table)
@@ -85,6 +86,7 @@ def test_a_wait_ends_with_a_commit_or_its_time_and_is_neither_load_nor_slow(capl
     assert not [record for record in caplog.records if record.name.endswith("storagenode.requests")]
 
 
+@pytest.mark.rotating_repeats
 @pytest.mark.parametrize("event", ["split", "disable", "delete", "hand over", "isolate", "disconnect"])
 def test_a_wait_is_released(event):
     async def story(table):

@@ -80,6 +80,7 @@ def test_a_table_starts_with_one_second_and_saves_at_most_300_which_one_partitio
     run(story, 5, partitions=3)
 
 
+@pytest.mark.rotating
 def test_nodes_that_all_start_at_once_do_not_spend_the_same_burst_twice():
     async def story(orders):
         await asyncio.sleep(100)
@@ -88,6 +89,7 @@ def test_nodes_that_all_start_at_once_do_not_spend_the_same_burst_twice():
     run(story, 5, partitions=3)
 
 
+@pytest.mark.rotating
 def test_a_large_item_leaves_a_debt_that_outlasts_auto_admin_and_spares_its_own_retry():
     async def story(orders):
         assert await orders.put(400, "large", b"first")
@@ -118,6 +120,7 @@ def test_ten_routers_stay_within_the_budget_with_and_without_auto_admin(hot_tent
     run(story, 20, partitions=6, routers=10)
 
 
+@pytest.mark.rotating
 def test_a_load_below_the_limit_is_not_throttled_while_auto_admins_leader_changes():
     async def story(orders):
         await asyncio.sleep(2)
@@ -128,6 +131,7 @@ def test_a_load_below_the_limit_is_not_throttled_while_auto_admins_leader_change
     run(story, 20, partitions=3, auto_admins=3)
 
 
+@pytest.mark.rotating
 def test_raised_units_apply_at_once_and_the_load_includes_refused_units():
     async def story(orders):
         assert await orders.load(30, 5, 10, lambda _: "hot") <= 50

@@ -49,7 +49,7 @@ def test_entered_handlers_are_counted_and_the_others_listed_by_kind(tmp_path):
     ]
 
 
-@pytest.mark.extended
+@pytest.mark.rotating
 def test_a_pytest_run_adds_to_an_earlier_record(tmp_path):
     (record := tmp_path / "reached").write_text("earlier\n")
     (test := tmp_path / "test_map.py").write_text(

@@ -79,6 +79,7 @@ async def replace_disk(member):
     assert await until(lambda: member.node.address, 5, 0.001)
 
 
+@pytest.mark.rotating
 @pytest.mark.parametrize("flaw", tiered(["an item"], slow=FLAWS))
 def test_an_idle_leader_replaces_a_snapshot_that_its_follower_rejects(flaw):
     async def story(world):
@@ -94,6 +95,7 @@ def test_an_idle_leader_replaces_a_snapshot_that_its_follower_rejects(flaw):
     run(5, story)
 
 
+@pytest.mark.rotating_repeats
 @pytest.mark.parametrize("name", ["FORMAT_KEY", "APPLIED_KEY", "SUM_KEY", "TALLIED_KEY"])
 def test_a_store_whose_own_row_is_damaged_is_repaired_instead_of_copied(name):
     async def story(world):
@@ -111,6 +113,7 @@ def test_a_store_whose_own_row_is_damaged_is_repaired_instead_of_copied(name):
     run(5, story)
 
 
+@pytest.mark.rotating
 def test_a_source_keeps_an_intact_snapshot_that_its_follower_rejects():
     async def story(world):
         source, other = await with_trimmed_leader(world)

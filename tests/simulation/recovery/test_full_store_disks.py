@@ -39,6 +39,7 @@ class FullOnce(ExitStack):
         return call
 
 
+@pytest.mark.rotating
 @pytest.mark.parametrize("cause", tiered(extended=["repair"], slow=["peer", "compaction"]))
 def test_every_step_survives_a_full_disk(cause):
     async def story(world):

@@ -134,6 +134,7 @@ class Overlap:
         return are_ready and len(of_table) == 3 * count and self.files() == files
 
 
+@pytest.mark.rotating_repeats
 @pytest.mark.parametrize("case", tiered(extended=SAMPLE, slow=CASES), ids="-".join)
 def test_both_end_with_equal_replicas_and_no_leftovers(monkeypatch, case):
     first, step, second = case

@@ -42,6 +42,7 @@ SAMPLE = [
 ]
 
 
+@pytest.mark.rotating_repeats
 @pytest.mark.parametrize("state", tiered(extended=SAMPLE, slow=STATES), ids=str)
 def test_they_serve_or_say_why_they_cannot(state):
     judge(state)

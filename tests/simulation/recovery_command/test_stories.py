@@ -28,6 +28,7 @@ STORIES = [
 ]
 
 
+@pytest.mark.rotating_repeats
 @pytest.mark.parametrize("story", STORIES)
 def test_story(story):
     @wraps(story)

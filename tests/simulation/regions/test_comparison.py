@@ -14,6 +14,7 @@ from trizone.replicator.link import Link
 pytestmark = pytest.mark.extended
 
 
+@pytest.mark.rotating_repeats
 @pytest.mark.parametrize("fate", ["late", "lost"])
 def test_only_a_lost_write_is_an_error(fate, monkeypatch):
     async def send(*_):

@@ -13,6 +13,7 @@ from trizone.replicator.tombstones import REDELIVERY_DELAY_S
 pytestmark = pytest.mark.extended
 
 
+@pytest.mark.rotating
 def test_replicas_come_and_go_whichever_auto_admin_leads() -> None:
     async def story(regions: LinkedRegions) -> None:
         await regions.start()
@@ -52,6 +53,7 @@ async def delete(regions: LinkedRegions, region: str) -> None:
     assert await until(lambda: regions.states(region) is None, step=0.05)
 
 
+@pytest.mark.rotating_repeats
 @pytest.mark.parametrize("others", [(WEST,), (WEST, SOUTH)])
 def test_delete_table_right_after_a_removal_deletes_the_replicas(others: tuple[str, ...]) -> None:
     async def story(regions: LinkedRegions) -> None:
@@ -66,6 +68,7 @@ def test_delete_table_right_after_a_removal_deletes_the_replicas(others: tuple[s
     run(story, EAST, *others)
 
 
+@pytest.mark.rotating
 def test_a_region_that_was_away_learns_of_its_removal_after_the_table_is_gone() -> None:
     async def story(regions: LinkedRegions) -> None:
         await replicated(regions)
@@ -94,6 +97,7 @@ def test_a_replica_that_is_deleted_while_disconnected_leaves_the_others_their_ta
     run(story, EAST, WEST)
 
 
+@pytest.mark.rotating
 def test_a_new_table_of_the_same_name_replaces_the_old_replica_and_outlives_the_tombstones() -> None:
     async def story(regions: LinkedRegions) -> None:
         await replicated(regions)

@@ -19,7 +19,6 @@ from trizone.replicator.strong.voter import JournalVoter
 pytestmark = pytest.mark.extended
 
 
-@pytest.mark.slow
 def test_after_one_region_is_lost_the_dissolved_table_has_its_writes_and_takes_eventual_replicas():
     async def story(regions):
         await make_strong(regions, WEST, SOUTH)
@@ -83,7 +82,7 @@ def test_deleting_a_detached_table_leaves_the_other_regions_theirs():
     run(story, *REGIONS)
 
 
-@pytest.mark.slow
+@pytest.mark.extended_once
 @pytest.mark.parametrize("dissolves", [False, True])
 def test_a_full_journal_refuses_only_the_writes_of_tables_that_wait_for_a_region(dissolves):
     fourth = "us-west-2"
@@ -118,6 +117,7 @@ def test_a_full_journal_refuses_only_the_writes_of_tables_that_wait_for_a_region
     run(story, *REGIONS, fourth, replicator={"journal_bytes_max": 20_000})
 
 
+@pytest.mark.rotating
 def test_reads_deletes_and_dissolving_work_when_all_disks_are_full():
     async def story(regions):
         await make_strong(regions, WEST, SOUTH)
@@ -139,6 +139,7 @@ def test_reads_deletes_and_dissolving_work_when_all_disks_are_full():
     run(story, *REGIONS, settings={"disk_reserve_bytes": 1 << 20})
 
 
+@pytest.mark.rotating
 def test_a_region_with_room_stops_writing_while_the_other_two_are_full():
     async def story(regions):
         await make_strong(regions, WEST, SOUTH)

@@ -6,6 +6,7 @@ from tests.simulation.regions import strong_restores as stories
 from tests.support.mutants.patches import edited
 from tests.support.mutants.registry import Mutants
 from tests.support.mutants.suites import MutantTests
+from tests.support.tiers import tiered
 from trizone.replicator.strong import store
 from trizone.replicator.strong.journal import OwnedJournal
 from trizone.replicator.strong.log import JournalLog
@@ -16,6 +17,11 @@ from trizone.replicator.strong.voter import JournalVoter
 from trizone.replicator.strong.writer import JournalWriter
 
 FIRST, *OTHERS = stories.STORIES
+CITED = (
+    "a_region_keeps_the_writes_that_the_others_have_gone_on_without",
+    "an_endless_roll_call_waits_for_the_only_region_that_knows",
+)
+"""The guarantees name these stories."""
 
 
 @pytest.mark.extended
@@ -23,8 +29,7 @@ def test_a_restored_replica_is_refilled():
     stories.STORIES[FIRST]()
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize("name", OTHERS)
+@pytest.mark.parametrize("name", tiered(extended=CITED, rotating=OTHERS[:1], slow=OTHERS))
 def test_a_restored_region_recovers_or_says_what_it_needs(name):
     stories.STORIES[name]()
 

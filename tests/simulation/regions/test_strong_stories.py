@@ -48,6 +48,7 @@ def journal_of(regions, region):
     return found
 
 
+@pytest.mark.rotating
 @story
 async def test_a_batch_that_is_planned_again_writes_its_strong_members_once(regions):
     await strong_table(regions)
@@ -98,6 +99,7 @@ async def test_a_region_that_applies_slowly_holds_the_journal_back(regions):
         assert journal_of(regions, EAST).is_held_back
 
 
+@pytest.mark.rotating
 @story
 async def test_a_region_that_cannot_apply_does_not_flush_in_a_loop(regions):
     await strong_table(regions)
@@ -129,6 +131,7 @@ def test_a_large_submission_is_sent_again_less_and_less_often(size, copies):
     run(main, EAST, WEST, SOUTH)
 
 
+@pytest.mark.rotating
 @story
 async def test_a_replica_is_detached_when_the_survivor_is_lost_before_it_has_finished(regions):
     await strong_table(regions)

@@ -102,7 +102,7 @@ def test_one_leaders_wrong_clock_does_not_pause_replication():
     run(story, EAST, WEST)
 
 
-@pytest.mark.extended
+@pytest.mark.rotating
 @pytest.mark.parametrize(("offset_s", "splits"), [(8 * HOUR_S, False), (YEAR_S, True), (-YEAR_S, True)])
 def test_a_region_with_wrong_clocks_leaves_no_harm(offset_s, splits):
     async def story(regions):
@@ -137,7 +137,7 @@ def test_a_region_with_wrong_clocks_leaves_no_harm(offset_s, splits):
     run(story, EAST, WEST, settings=SETTINGS, replicator={"tombstone_seconds": 5.0})
 
 
-@pytest.mark.extended
+@pytest.mark.rotating
 def test_early_expiry_stays_in_its_region_until_the_clocks_are_corrected():
     async def story(regions):
         async def stored(region):
@@ -164,7 +164,7 @@ def test_early_expiry_stays_in_its_region_until_the_clocks_are_corrected():
     run(story, EAST, WEST, settings={"ttl_sweep_interval": 0.5})
 
 
-@pytest.mark.extended
+@pytest.mark.rotating
 def test_an_upgrade_resumes_the_replication_that_a_future_stamp_has_paused():
     async def story(regions):
         with patch.object(Topology, "enabled", lambda _, feature: feature < Feature.AGREED_TIME):

@@ -24,6 +24,7 @@ def relayed_streams(ward):
     return sum(len(member.node._endpoints.relay.streams) for member in ward.cluster.nodes if member.node)
 
 
+@pytest.mark.rotating_repeats
 @pytest.mark.parametrize("row", tiered(ROWS[:1], extended=ROWS))
 def test_no_request_fails_no_leader_moves_and_the_status_names_the_link(row):
     async def story(ward):
@@ -47,7 +48,7 @@ def test_no_request_fails_no_leader_moves_and_the_status_names_the_link(row):
     run(story)
 
 
-@pytest.mark.extended
+@pytest.mark.rotating
 def test_writes_happen_once_while_a_link_comes_and_goes():
     async def story(ward):
         adds = []
@@ -81,7 +82,7 @@ def test_a_relay_works_while_every_message_arrives_twice():
     run(story, partitions=1)
 
 
-@pytest.mark.extended
+@pytest.mark.rotating
 def test_another_node_relays_when_the_relay_dies():
     async def story(ward):
         leader = busiest(ward.cluster.nodes)
@@ -117,7 +118,7 @@ def test_the_status_names_the_links_of_a_node_that_its_peers_do_not_reach():
     run(story)
 
 
-@pytest.mark.extended
+@pytest.mark.rotating
 def test_a_router_that_is_cut_from_a_whole_zone_finds_a_relay_in_another():
     async def story(ward):
         async with AsyncExitStack() as faults:
@@ -129,7 +130,7 @@ def test_a_router_that_is_cut_from_a_whole_zone_finds_a_relay_in_another():
     run(story, zones=(6, 1, 1))
 
 
-@pytest.mark.extended
+@pytest.mark.rotating
 def test_the_status_names_a_router_that_reaches_no_node():
     async def story(ward):
         async with AsyncExitStack() as faults:

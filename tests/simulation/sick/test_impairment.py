@@ -26,6 +26,7 @@ REASONS = {
 }
 
 
+@pytest.mark.rotating_repeats
 @pytest.mark.parametrize("row", tiered(["log syncs take 200 ms"], extended=REASONS))
 def test_a_sick_node_is_named_gives_up_leading_and_returns(row):
     async def story(ward):
@@ -49,7 +50,7 @@ def test_a_sick_node_is_named_gives_up_leading_and_returns(row):
     run(story)
 
 
-@pytest.mark.extended
+@pytest.mark.rotating
 def test_leaders_leave_a_sick_node_without_auto_admin():
     async def story(ward):
         sick = busiest(ward.cluster.nodes)
@@ -63,7 +64,7 @@ def test_leaders_leave_a_sick_node_without_auto_admin():
     run(story)
 
 
-@pytest.mark.extended
+@pytest.mark.rotating
 @pytest.mark.parametrize(("seconds", "zones"), [(0.2, (1, 1, 1)), (1.5, (1, 1, 1)), (1.5, (2, 1, 1))])
 def test_equally_slow_disks_move_nothing(seconds, zones):
     async def story(ward):
@@ -80,7 +81,7 @@ def test_equally_slow_disks_move_nothing(seconds, zones):
     run(story, zones=zones)
 
 
-@pytest.mark.extended
+@pytest.mark.rotating
 def test_two_equally_slow_disks_beside_a_dead_node_move_nothing():
     async def story(ward):
         dead, first, second = ward.cluster.nodes
@@ -94,7 +95,7 @@ def test_two_equally_slow_disks_beside_a_dead_node_move_nothing():
     run(story)
 
 
-@pytest.mark.extended
+@pytest.mark.rotating
 @pytest.mark.parametrize("zones", [(1, 1, 1), (2, 2, 2)])
 def test_of_two_slow_zones_only_one_is_impaired(zones):
     async def story(ward):
@@ -126,7 +127,7 @@ def test_a_node_that_is_sick_every_other_minute_causes_ever_fewer_hand_overs():
     run(story)
 
 
-@pytest.mark.extended
+@pytest.mark.rotating
 @pytest.mark.parametrize("dies_first", [True, False])
 @pytest.mark.parametrize("row", ["all syncs take 200 ms", "runs 50 ms of each 500", "links take 100 ms longer"])
 def test_a_sick_node_is_still_used_when_another_zone_is_dead(row, dies_first):
@@ -146,7 +147,7 @@ def test_a_sick_node_is_still_used_when_another_zone_is_dead(row, dies_first):
     run(story)
 
 
-@pytest.mark.extended
+@pytest.mark.rotating
 def test_a_slow_node_gets_no_new_replica_while_its_zone_has_another():
     async def story(ward):
         sick = next(node for node in ward.cluster.nodes[:2] if not node.hosted_all())
@@ -166,7 +167,7 @@ def has_three_current_stores(ward):
     return all(positions.count(max(positions)) == 3 for positions in applied)
 
 
-@pytest.mark.extended
+@pytest.mark.rotating
 @pytest.mark.parametrize(("zones", "sync_s"), [((2, 1, 1), math.inf), ((3, 1, 1), math.inf), ((3, 1, 1), 15.0)])
 def test_a_hung_node_is_replaced_after_replace_after(zones, sync_s):
     async def story(ward):
@@ -184,7 +185,7 @@ def test_a_hung_node_is_replaced_after_replace_after(zones, sync_s):
     run(story, zones=zones, replace_after=20.0)
 
 
-@pytest.mark.extended
+@pytest.mark.rotating
 def test_a_hung_spare_blocks_no_repair():
     async def story(ward):
         holder, spare, _ = sorted(ward.cluster.nodes[:3], key=lambda node: not node.hosted_all())
@@ -197,7 +198,7 @@ def test_a_hung_spare_blocks_no_repair():
     run(story, zones=(3, 1, 1), partitions=1, replace_after=10.0)
 
 
-@pytest.mark.extended
+@pytest.mark.rotating
 def test_a_hung_node_keeps_its_replicas_while_no_other_can_take_them():
     async def story(ward):
         hung = ward.cluster.nodes[0]
@@ -210,7 +211,7 @@ def test_a_hung_node_keeps_its_replicas_while_no_other_can_take_them():
     run(story, replace_after=10.0)
 
 
-@pytest.mark.extended
+@pytest.mark.rotating
 def test_a_suspended_node_is_not_impaired_when_it_wakes():
     async def story(ward):
         node = busiest(ward.cluster.nodes)
@@ -226,7 +227,7 @@ def test_a_suspended_node_is_not_impaired_when_it_wakes():
     run(story)
 
 
-@pytest.mark.extended
+@pytest.mark.rotating
 def test_a_distant_node_may_lead_without_impaired_after():
     async def story(ward):
         distant = busiest(ward.cluster.nodes)

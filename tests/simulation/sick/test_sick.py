@@ -29,7 +29,7 @@ def check_against_killed(row, load):
     assert sick.reads.p99_s <= 2 * killed.reads.p99_s
 
 
-@pytest.mark.extended
+@pytest.mark.rotating
 @pytest.mark.parametrize("row", OF_EACH_KIND)
 def test_a_sick_node_soon_costs_no_more_than_a_dead_one(row):
     check_against_killed(row, SHORT)

@@ -14,6 +14,7 @@ from tests.support.tiers import tiered
 ROWS = ["disk hangs", "cut from both peers", "log syncs take 5 s", "runs 0.2 s of each 2"]
 
 
+@pytest.mark.rotating_repeats
 @pytest.mark.parametrize("row", tiered(ROWS[:1], extended=ROWS))
 @pytest.mark.parametrize("has_auto_admin", tiered([False], extended=[True]))
 def test_reads_leave_a_replica_that_falls_behind(row, has_auto_admin):
@@ -46,6 +47,7 @@ def test_reads_leave_a_replica_that_has_missed_a_change_of_the_table():
     run(story, partitions=1)
 
 
+@pytest.mark.rotating_repeats
 @pytest.mark.parametrize("survivor", tiered([0], extended=[1, 2]))
 @pytest.mark.parametrize("power_lost", tiered([True], extended=[False]))
 def test_the_last_running_node_answers_and_few_reads_wait_for_the_others(survivor, power_lost):

@@ -85,6 +85,7 @@ def test_a_deletion_ends_a_running_split_and_loses_no_record():
     run_splitting(story, EAST)
 
 
+@pytest.mark.rotating
 def test_a_removed_replica_keeps_its_stream_and_gets_no_more_changes():
     async def story(table):
         regions = table.regions

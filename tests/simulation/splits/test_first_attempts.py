@@ -57,6 +57,7 @@ def run(story):
     run_virtual(main())
 
 
+@pytest.mark.rotating_repeats
 @pytest.mark.parametrize("is_split", [False, True])
 def test_only_a_second_first_attempt_is_a_new_write(is_split):
     counts = {
@@ -103,6 +104,7 @@ async def split_shelf(cluster):
     await split(cluster, "shelf/b")
 
 
+@pytest.mark.rotating_repeats
 @pytest.mark.parametrize("change", [fail_over, restart, split_shelf])
 def test_a_request_that_is_sent_again_after_a_change_happens_once(change, monkeypatch):
     async def story(cluster, caller):

@@ -80,6 +80,7 @@ def progress_rows(table):
     return max(hosted.partition.applied.items for hosted in replicas(table, id_))
 
 
+@pytest.mark.rotating
 def test_changes_arrive_in_order_through_splits_rollovers_and_crashes(kinesis):
     async def story(table):
         regions, cluster = table.regions, table.regions.clusters[EAST]
@@ -114,6 +115,7 @@ def test_changes_arrive_in_order_through_splits_rollovers_and_crashes(kinesis):
     run_splitting(story, EAST, stream_shard_seconds=8)
 
 
+@pytest.mark.rotating
 def test_after_partial_failures_only_the_affected_items_are_repeated_and_end_on_their_newest_change(kinesis):
     async def story(table):
         await begin(table)
@@ -129,6 +131,7 @@ def test_after_partial_failures_only_the_affected_items_are_repeated_and_end_on_
     run_splitting(story, EAST)
 
 
+@pytest.mark.rotating
 @pytest.mark.parametrize("bound", ["retention", "space", "never read"])
 def test_the_backlog_is_bounded_and_its_loss_is_shown(kinesis, caplog, bound):
     async def story(table):
@@ -156,6 +159,7 @@ def test_the_backlog_is_bounded_and_its_loss_is_shown(kinesis, caplog, bound):
     assert any("will not reach Kinesis" in message for message in caplog.messages)
 
 
+@pytest.mark.rotating
 def test_low_space_loses_no_change_that_the_tables_stream_keeps_anyway(kinesis):
     async def story(table):
         await begin(table)
@@ -171,6 +175,7 @@ def test_low_space_loses_no_change_that_the_tables_stream_keeps_anyway(kinesis):
     run_splitting(story, EAST)
 
 
+@pytest.mark.rotating
 def test_disabling_frees_the_rows_of_active_and_sealed_partitions(kinesis):
     async def story(table):
         regions = table.regions

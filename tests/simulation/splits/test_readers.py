@@ -64,6 +64,7 @@ async def five_generations(table, width):
         await table.check_index(region)
 
 
+@pytest.mark.rotating
 @pytest.mark.parametrize(
     ("seed", "width"),
     [
@@ -116,6 +117,7 @@ def bounds(shard):
     return numbers["StartingSequenceNumber"], numbers.get("EndingSequenceNumber")
 
 
+@pytest.mark.rotating
 def test_a_split_closes_a_shard_and_the_sealed_parent_serves_it_until_it_expires():
     async def story(table):
         await table.create()
@@ -159,6 +161,7 @@ def test_a_stream_has_shards_only_in_the_partitions_of_its_lifetime():
     run_splitting(story, EAST)
 
 
+@pytest.mark.rotating
 def test_changes_flow_after_a_split_that_auto_admin_has_not_recorded():
     async def story(table):
         await table.create()
@@ -197,6 +200,7 @@ def test_an_index_read_waits_for_the_parent_and_both_children():
     run_splitting(story, EAST)
 
 
+@pytest.mark.rotating
 def test_a_parent_stays_until_the_index_and_the_region_have_its_changes():
     async def story(table):
         await table.create()
@@ -224,6 +228,7 @@ def is_filling(table):
     return any(any(each.node.feeds.loop.sent(hosted).values()) for each in nodes for hosted in each.hosted_all())
 
 
+@pytest.mark.rotating
 def test_the_backfill_of_an_index_continues_in_the_children(monkeypatch):
     monkeypatch.setattr(propagation, "TOUCHED_ROWS", 4)
     monkeypatch.setattr(propagation, "FILL_WAITING_ROWS_MAX", 10)
@@ -244,6 +249,7 @@ def test_the_backfill_of_an_index_continues_in_the_children(monkeypatch):
     run_splitting(story, EAST)
 
 
+@pytest.mark.rotating
 def test_the_backfill_of_a_region_continues_in_the_children(monkeypatch):
     monkeypatch.setattr(regional_reads, "FILL_ITEMS", 1)
     monkeypatch.setattr(backfill, "ROUND_ITEMS_MIN", 1)
@@ -263,6 +269,7 @@ def test_the_backfill_of_a_region_continues_in_the_children(monkeypatch):
     run_splitting(story, EAST, WEST)
 
 
+@pytest.mark.rotating
 def test_a_region_is_refilled_after_losing_the_backlog_of_a_sealed_parent():
     async def story(table):
         await table.create(indexed=False)
@@ -277,6 +284,7 @@ def test_a_region_is_refilled_after_losing_the_backlog_of_a_sealed_parent():
     run_splitting(story, EAST, WEST, region_retention=8.0, **SOON_RETIRED)
 
 
+@pytest.mark.rotating
 def test_items_that_predate_a_split_expire_once():
     async def story(table):
         await table.create()

@@ -24,6 +24,7 @@ from trizone.storagenode.storage.row_sums import ALL
 pytestmark = pytest.mark.extended
 
 
+@pytest.mark.rotating
 def test_writes_go_on_and_the_parents_leader_leads_both_children():
     async def story(made):
         parent = await filled(made)
@@ -42,6 +43,7 @@ def test_writes_go_on_and_the_parents_leader_leads_both_children():
     run(1, story)
 
 
+@pytest.mark.rotating_repeats
 @pytest.mark.parametrize("power_lost", [True, False])
 @pytest.mark.parametrize("step", ["copying", "proposed", "children written", "released"])
 def test_all_nodes_crash(step, power_lost):
@@ -69,6 +71,7 @@ def test_all_nodes_crash(step, power_lost):
     assert errors == []
 
 
+@pytest.mark.rotating
 @pytest.mark.parametrize("log_trimmed", [False, True])
 def test_a_node_misses_two_generations(log_trimmed):
     async def story(made):
@@ -158,6 +161,7 @@ def test_the_parent_gives_its_space_back_long_before_it_goes():
     run(5, story, log_keep_seconds=90.0)
 
 
+@pytest.mark.rotating
 def test_a_node_is_replaced_while_its_partition_splits():
     async def story(made):
         for member in made.cluster.auto_admins:
@@ -172,6 +176,7 @@ def test_a_node_is_replaced_while_its_partition_splits():
     run(6, story, zones=(2, 2, 2))
 
 
+@pytest.mark.rotating
 def test_a_sealed_parent_is_rebuilt_when_a_node_is_lost():
     async def story(made):
         for member in made.cluster.auto_admins:
@@ -191,6 +196,7 @@ def test_a_sealed_parent_is_rebuilt_when_a_node_is_lost():
     run(7, story, zones=(2, 2, 2), log_keep_seconds=45.0)
 
 
+@pytest.mark.rotating
 def test_children_serve_without_auto_admin():
     async def story(made):
         parent = await filled(made)
@@ -229,6 +235,7 @@ def test_children_that_auto_admin_never_listed_go_with_their_table(monkeypatch):
     run(8, story)
 
 
+@pytest.mark.rotating
 def test_a_lost_row_is_repaired_and_not_passed_on():
     async def story(made):
         parent = await filled(made)
@@ -241,6 +248,7 @@ def test_a_lost_row_is_repaired_and_not_passed_on():
     run(9, story, in_memory=True, expected_errors=("not those that were written",))
 
 
+@pytest.mark.rotating
 def test_a_child_that_fails_to_open_is_opened_later():
     async def story(made):
         parent = await filled(made)

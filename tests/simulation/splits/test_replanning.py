@@ -56,6 +56,7 @@ def freeze_catalogs(cluster):
         member.router.catalog._take = lambda _: True
 
 
+@pytest.mark.rotating
 @pytest.mark.parametrize("frozen", [True, False], ids=["old catalog", "new catalog"])
 def test_every_operation_repeats_its_first_answer(frozen):
     async def main():
@@ -78,6 +79,7 @@ def test_every_operation_repeats_its_first_answer(frozen):
     run_virtual(main())
 
 
+@pytest.mark.rotating_repeats
 @pytest.mark.parametrize("step", ["_attempt", "_commit", "_finish", "recovery"])
 def test_a_transaction_stays_whole_when_a_participant_splits_before(step, monkeypatch):
     async def main():

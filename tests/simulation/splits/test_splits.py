@@ -12,6 +12,7 @@ from tests.support.mutants.suites import MutantTests
 pytestmark = pytest.mark.extended
 
 
+@pytest.mark.rotating_repeats
 @pytest.mark.parametrize("seed", [*SPLITS_FAILED, *fresh_seeds(1)])
 def test_no_guarantee_is_broken(seed):
     outcome = run_splits(seed, for_seed(draw_plan(seed), seed))

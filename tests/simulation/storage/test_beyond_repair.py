@@ -35,6 +35,7 @@ def damage_all(world, partition, damage):
                 hosted.set_health(damage)
 
 
+@pytest.mark.rotating_repeats
 @pytest.mark.parametrize("any_replica", [False, True])
 @pytest.mark.parametrize(
     "kind", ["Statistics", "ReadStream", "TransactGet", "Finish", "Digest", "ReadRange", "ReadRegion", "DropTombstones"]
@@ -92,6 +93,7 @@ def test_a_damaged_follower_sends_a_new_router_to_the_leader(damage):
     run(1, story, in_memory=True)
 
 
+@pytest.mark.rotating
 def test_a_leader_whose_hand_overs_all_failed_tries_again():
     async def story(world):
         await world.start()
@@ -126,6 +128,7 @@ def test_an_eventual_read_finds_the_one_intact_follower(intact):
     run(1, story, in_memory=True)
 
 
+@pytest.mark.rotating
 @pytest.mark.parametrize("is_elected", [False, True])
 def test_the_preferred_leader_stays_a_follower_during_a_long_repair(is_elected):
     async def story(world):
@@ -149,6 +152,7 @@ def test_the_preferred_leader_stays_a_follower_during_a_long_repair(is_elected):
     run(1, story, in_memory=True)
 
 
+@pytest.mark.rotating
 @pytest.mark.parametrize("down", [0, 1])
 def test_leadership_comes_to_rest_when_no_running_replica_is_intact(down):
     async def story(world):
@@ -175,6 +179,7 @@ async def begin_long_repair(world, name):
     return stack
 
 
+@pytest.mark.rotating
 @pytest.mark.parametrize("failure", ["damage", "damage and a zone down", "full disk", "drain"])
 def test_a_failing_leader_waits_for_a_repaired_follower(failure):
     async def story(world):

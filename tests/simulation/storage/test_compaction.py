@@ -43,7 +43,7 @@ def test_a_store_that_deletes_emptied_shrinks_although_its_log_hardly_grew(monke
     run(1, story, snapshot_log_bytes=64 << 20)
 
 
-@pytest.mark.extended
+@pytest.mark.rotating
 def test_a_failing_compaction_waits_ever_longer_and_delays_no_snapshot(monkeypatch):
     async def story(world):
         await world.start()
@@ -113,7 +113,7 @@ def test_a_failed_compaction_leaves_no_file_behind(step):
     run(1, story, snapshot_log_bytes=64 << 20, expected_errors=("could be taken",))
 
 
-@pytest.mark.extended
+@pytest.mark.rotating
 @pytest.mark.parametrize("step", ["_write_snapshot", "restore"])
 def test_a_write_during_each_compaction_at_rest_does_not_repeat_it_without_end(monkeypatch, step):
     monkeypatch.setattr("trizone.storagenode.snapshots.compactor.SPARSE_BYTES", 0)

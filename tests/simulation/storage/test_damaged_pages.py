@@ -18,6 +18,7 @@ from trizone.storagenode.upkeep.scrub import Scrub
 pytestmark = pytest.mark.extended
 
 
+@pytest.mark.rotating_repeats
 @pytest.mark.parametrize(
     "seed", tiered((0, 1, DAMAGES.index("file: missing")), slow=range(3 * len(DAMAGES)), soak=range(500))
 )

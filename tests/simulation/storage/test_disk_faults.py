@@ -42,6 +42,7 @@ def rot(made: SnapshotCluster, name: str, segment: int) -> None:
     made.node(name).disk.flip_bit(f"data/log/{segment:016x}.segment", 30_000)
 
 
+@pytest.mark.rotating
 def test_a_follower_that_needs_a_damaged_segment_of_the_leaders_log_gets_a_snapshot() -> None:
     async def story(made: SnapshotCluster) -> None:
         await made.start()
@@ -71,6 +72,7 @@ def test_a_follower_that_needs_a_damaged_segment_of_the_leaders_log_gets_a_snaps
     run(11, story, in_memory=True, **BIG)
 
 
+@pytest.mark.rotating
 def test_the_scrub_finds_a_damaged_segment_that_nobody_reads() -> None:
     async def story(made: SnapshotCluster) -> None:
         await made.start()
@@ -133,6 +135,7 @@ def test_a_node_waits_for_room_when_it_starts_on_a_full_disk() -> None:
     run(14, story, in_memory=True)
 
 
+@pytest.mark.rotating
 def test_a_leader_whose_disk_stalls_lets_another_lead_and_comes_back() -> None:
     async def story(made: SnapshotCluster) -> None:
         await made.start()
@@ -204,6 +207,7 @@ def test_a_node_whose_log_fails_stops_and_acknowledges_nothing_after_that(operat
     run(16, story, in_memory=True)
 
 
+@pytest.mark.rotating
 def test_a_damaged_snapshot_is_none_after_a_power_cut() -> None:
     async def story(made: SnapshotCluster) -> None:
         await made.start()
@@ -221,6 +225,7 @@ def test_a_damaged_snapshot_is_none_after_a_power_cut() -> None:
     run(17, story, in_memory=True)
 
 
+@pytest.mark.rotating
 def test_a_log_beyond_its_bound_is_trimmed_soon_after_snapshots_can_be_written_again() -> None:
     """Growing writes are refused until then."""
 
@@ -251,6 +256,7 @@ def test_a_log_beyond_its_bound_is_trimmed_soon_after_snapshots_can_be_written_a
     run(19, story, expected_errors=("no snapshot of partition",))
 
 
+@pytest.mark.rotating
 @pytest.mark.parametrize(("failures", "is_kept"), [(3, True), (15, False)])
 def test_a_leader_deletes_its_snapshot_only_if_read_errors_last(failures, is_kept):
     async def story(made):

@@ -41,6 +41,7 @@ async def replace_disk(made, name):
     await made.settle()
 
 
+@pytest.mark.rotating
 def test_an_idle_table_keeps_no_log_beyond_its_age_and_the_nodes_come_to_rest():
     async def story(made):
         await made.start((TABLE, "idle"))
@@ -68,6 +69,7 @@ def test_an_idle_table_keeps_no_log_beyond_its_age_and_the_nodes_come_to_rest():
     run(1, story, log_keep_seconds=30.0, **ROOMY)
 
 
+@pytest.mark.rotating
 @pytest.mark.parametrize("packed", [True, pytest.param(False, id="older feature level", marks=pytest.mark.slow)])
 def test_a_growing_table_takes_one_snapshot_once_it_rests(monkeypatch, packed):
     monkeypatch.setattr(f"{SNAPSHOTS}.compactor.SPARSE_BYTES", 0)
@@ -141,6 +143,7 @@ def test_an_empty_replica_of_a_large_store_begins_with_a_snapshot_although_the_l
     run(1, story, snapshot_log_bytes=64 << 20, log_keep_seconds=90.0, **ROOMY)
 
 
+@pytest.mark.rotating
 def test_a_follower_gets_a_new_snapshot_if_much_was_logged_after_the_last(monkeypatch):
     monkeypatch.setattr(f"{SNAPSHOTS}.source.STALE_BYTES", 10 * PADDING)
 

@@ -68,6 +68,7 @@ MUTANTS.add(
 )
 
 
+@pytest.mark.rotating_repeats
 @pytest.mark.parametrize("seed", tiered(range(8), slow=range(40), soak=range(500)))
 def test_no_acknowledged_write_is_lost(seed):
     run_case(seed, case_of(seed))
@@ -81,6 +82,7 @@ def test_an_endless_wait_also_covers_a_rollback_that_nobody_saw():
     run_case(1, Case(holder_returns_after=60.0, writes=1), roll_call_seconds=inf)
 
 
+@pytest.mark.rotating
 def test_an_endless_wait_ends_for_a_peer_whose_disk_was_replaced():
     async def story(world):
         await world.start()
@@ -95,6 +97,7 @@ def test_an_endless_wait_ends_for_a_peer_whose_disk_was_replaced():
     run(12, story, in_memory=True, roll_call_seconds=inf)
 
 
+@pytest.mark.rotating
 @pytest.mark.parametrize("drains", [(True,), (True, False)])
 def test_an_endless_wait_ends_for_a_replaced_node_whose_record_has_changed_since(drains):
     async def story(world):
@@ -118,6 +121,7 @@ def test_an_endless_wait_ends_for_a_replaced_node_whose_record_has_changed_since
     run(12, story, in_memory=True, roll_call_seconds=inf)
 
 
+@pytest.mark.rotating_repeats
 @pytest.mark.parametrize("absent", [0, 1])
 @pytest.mark.parametrize("power_lost", [False, True])
 def test_after_a_crash_of_all_only_an_absent_zone_delays_the_service(power_lost, absent):
@@ -285,6 +289,7 @@ def test_a_restarted_member_acknowledges_nothing_while_an_attester_is_absent():
     run_virtual(story())
 
 
+@pytest.mark.rotating
 @pytest.mark.parametrize("is_attested", [True, False])
 def test_a_member_of_auto_admin_with_an_older_state_costs_no_table(is_attested):
     async def story():
@@ -329,6 +334,7 @@ def test_a_member_that_reloads_an_older_state_after_a_failed_write_stops():
     run_virtual(story())
 
 
+@pytest.mark.rotating
 def test_the_remedy_after_a_members_unattested_rollback_keeps_every_table(monkeypatch):
     monkeypatch.setattr("trizone.autoadmin.consensus.replicated_log.SAVE_ENTRIES", 1)  # a restart knows its commits
 

@@ -146,6 +146,7 @@ async def test_a_write_acknowledged_just_before_the_disks_fill_up_can_be_read(ma
     await made.check_items()
 
 
+@pytest.mark.rotating
 @pytest.mark.parametrize("auto_admin", ["up", "down"])
 @simulated(partitions=3)
 async def test_partitions_of_one_full_disk_are_led_and_written_elsewhere(made, auto_admin):
@@ -238,6 +239,7 @@ async def test_a_replica_that_never_found_space_is_withdrawn_with_its_table(made
     assert victim.disk.list("data/partitions") == before
 
 
+@pytest.mark.rotating
 @simulated((TABLE, "large"))
 async def test_deleting_the_table_that_filled_the_disks_lets_writes_resume(made):
     for member in made.cluster.nodes:
@@ -253,6 +255,7 @@ async def test_deleting_the_table_that_filled_the_disks_lets_writes_resume(made)
     assert await put(made) == {}
 
 
+@pytest.mark.rotating
 @simulated((TABLE, "large"))
 async def test_a_deleted_tables_stream_gives_way_when_the_disks_fill_up(made):
     stream = {"StreamEnabled": True, "StreamViewType": "KEYS_ONLY"}
@@ -364,6 +367,7 @@ async def test_a_repair_waits_for_space(made, writes):
     assert await until(lambda: victim.node.upkeep.repairs.repaired == 1, 30)
 
 
+@pytest.mark.rotating
 @pytest.mark.parametrize("folder", ["partitions", "snapshots"])
 @simulated(zones=(2, 1, 1))
 async def test_a_replacement_replica_survives_a_disk_that_fills_up_under_it(made, folder):
@@ -394,6 +398,7 @@ async def far_behind(made):
     return victim
 
 
+@pytest.mark.rotating
 @simulated(tables=(TABLE, "other"))
 async def test_a_snapshot_that_cannot_be_installed_does_not_stop_those_of_other_partitions(made):
     victim = await far_behind(made)
@@ -406,6 +411,7 @@ async def test_a_snapshot_that_cannot_be_installed_does_not_stop_those_of_other_
         assert await until(lambda: copier.taken > before, 20)
 
 
+@pytest.mark.rotating
 @pytest.mark.parametrize(("free_bytes", "attempts"), [(RESERVE - 1, [4, 16]), (1 << 30, [12, 36])])
 @simulated(partitions=12, snapshot_log_bytes=4 << 10)
 async def test_snapshots_that_do_not_fit_hold_up_others_only_on_a_short_disk(made, free_bytes, attempts):
@@ -429,6 +435,7 @@ async def test_snapshots_that_do_not_fit_hold_up_others_only_on_a_short_disk(mad
     await made.settle(30)
 
 
+@pytest.mark.rotating
 @simulated()
 async def test_a_repair_does_not_use_a_download_that_is_not_installed(made):
     victim, install, repairs = await far_behind(made), Installer._put_in_place, []
@@ -512,6 +519,7 @@ async def damaged_with_room_for(made, snapshots, damage):
     return member, own
 
 
+@pytest.mark.rotating
 @pytest.mark.parametrize("damage", [corrupt_log, damage_store_and_fail_snapshot_reads])
 @simulated()
 async def test_a_repair_waits_for_space_rather_than_delete_a_snapshot_that_may_be_intact(made, damage):
@@ -522,18 +530,21 @@ async def test_a_repair_waits_for_space_rather_than_delete_a_snapshot_that_may_b
     assert await until(lambda: member.node.upkeep.repairs.repaired, 30)
 
 
+@pytest.mark.rotating
 @simulated()
 async def test_a_repair_that_needs_the_space_of_its_useless_snapshot_succeeds_at_the_first_attempt(made):
     member, _ = await damaged_with_room_for(made, 1.2, diverge)
     assert await until(lambda: member.node.upkeep.repairs.repaired, RETRY_INTERVAL_S)
 
 
+@pytest.mark.rotating
 @simulated(partitions=2)
 async def test_damaged_replicas_make_room_for_each_other(made):
     member, _ = await damaged_with_room_for(made, 0.5, diverge)
     assert await until(lambda: member.node.upkeep.repairs.repaired, 30)
 
 
+@pytest.mark.rotating
 @pytest.mark.parametrize("damage", [diverge, corrupt_store_and_snapshot])
 @simulated()
 async def test_a_repair_that_lacks_space_frees_its_useless_snapshot_for_other_replicas(made, damage):
@@ -544,6 +555,7 @@ async def test_a_repair_that_lacks_space_frees_its_useless_snapshot_for_other_re
     assert await until(lambda: member.node.upkeep.repairs.repaired, 30)
 
 
+@pytest.mark.rotating
 @simulated()
 async def test_a_replica_that_repairs_itself_while_a_download_starts_keeps_its_snapshot(made):
     await made.write(400, keys=200)

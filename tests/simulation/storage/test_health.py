@@ -224,6 +224,7 @@ MUTANTS.add(
 )
 
 
+@pytest.mark.rotating_repeats
 @pytest.mark.parametrize("story", list(dict.fromkeys(mutant.plan for mutant in MUTANTS)))
 def test_only_a_whole_replica_is_a_source(story):
     run(1, story)
@@ -233,6 +234,7 @@ class TestMutants(MutantTests):
     mutants = MUTANTS
 
 
+@pytest.mark.rotating
 def test_a_backup_reads_its_uploaded_runs_again_if_their_source_was_damaged(monkeypatch):
     monkeypatch.setattr("trizone.cluster.archive.manifest.RUN_BYTES", 3000)
     monkeypatch.setattr("trizone.storagenode.state.changes.archive_reads.SLICE_ITEMS", 2)
@@ -284,6 +286,7 @@ def test_compaction_does_not_hide_damage_from_a_copy_that_has_read_it(monkeypatc
     assert compacted
 
 
+@pytest.mark.rotating
 def test_the_children_of_a_split_have_every_item():
     async def story(world):
         _, hosted = await filled(world, leader)

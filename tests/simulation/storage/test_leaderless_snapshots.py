@@ -10,6 +10,7 @@ from trizone.storagenode.snapshots.source import SnapshotSource
 
 
 @pytest.mark.extended
+@pytest.mark.rotating_repeats
 @pytest.mark.parametrize("restarts", [False, True])
 def test_the_longest_log_and_the_only_state_are_on_different_nodes(monkeypatch, restarts):
     """Without a restart, the replica still remembers its dead leader."""

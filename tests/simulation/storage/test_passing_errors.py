@@ -29,6 +29,7 @@ def fail_reads(node, part_of_path):
     node.disk.fault = lambda operation, path: error if operation == "read" and part_of_path in path else None
 
 
+@pytest.mark.rotating
 def test_a_repair_keeps_its_snapshot_while_no_peer_offers_another():
     async def story(world):
         await with_trimmed_logs(world)

@@ -42,6 +42,7 @@ async def recover(world):
     await world.check_items()
 
 
+@pytest.mark.rotating_repeats
 @pytest.mark.parametrize("killed_before", [False, True])
 def test_an_idle_store_survives_whole_and_writes_nothing(killed_before):
     async def story(world):
@@ -159,6 +160,7 @@ def test_a_postponed_restore_needs_room_for_its_rows_but_no_reserve(monkeypatch)
     run(1, story, expected_errors=("short of space",))
 
 
+@pytest.mark.rotating
 def test_a_store_from_before_the_start_of_the_log_makes_room_for_its_replacement():
     async def story(world):
         await world.start()

@@ -50,7 +50,7 @@ async def attempt(world, request, number):
     return await world.cluster.routers[0].request(numbered(request, number))
 
 
-@pytest.mark.extended
+@pytest.mark.rotating
 @pytest.mark.usefixtures("soon_quiet")
 @pytest.mark.parametrize(("before", "after"), [(split, cut_power), (cut_power, split)])
 def test_forgotten_ids_do_not_return_and_one_entry_is_enough(before, after):
@@ -92,7 +92,7 @@ def test_a_follower_that_applies_everything_at_once_keeps_only_the_later_ids():
     run(1, story, roll_call_seconds=0.0)
 
 
-@pytest.mark.slow
+@pytest.mark.extended_once
 @pytest.mark.parametrize("begins_s", [110, 235])
 def test_a_retry_is_recognised_for_90_seconds_wherever_the_checks_fall(begins_s):
     async def story(world):

@@ -80,6 +80,7 @@ def is_right(made: SnapshotCluster, key: str, answer: HttpResponse) -> bool:
     return answer.status == 200 and int(body["Item"]["n"]["N"]) == made.acknowledged[key]
 
 
+@pytest.mark.rotating_repeats
 @pytest.mark.parametrize("in_memory", [True, False])
 @pytest.mark.parametrize("whose", [leader, follower])
 def test_a_hidden_row_is_found_and_comes_back_from_the_log(
@@ -145,6 +146,7 @@ def test_a_replica_whose_snapshot_is_damaged_too_gets_the_leaders() -> None:
     run(3, story, in_memory=True, scrub_interval=INTERVAL)
 
 
+@pytest.mark.rotating
 def test_a_replica_is_mended_by_the_leaders_snapshot_while_clients_write() -> None:
     flushed = Flusher.flushed
 

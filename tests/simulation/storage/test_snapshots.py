@@ -36,6 +36,7 @@ def log_size(made: SnapshotCluster, name: str) -> int:
     return node.log.size
 
 
+@pytest.mark.rotating_repeats
 @pytest.mark.parametrize("in_memory", [False, True])
 def test_a_follower_that_was_away_for_long_is_rebuilt_from_a_snapshot(in_memory: bool) -> None:
     async def story(made: SnapshotCluster) -> None:
@@ -92,6 +93,7 @@ def test_after_a_power_cut_the_state_comes_from_the_own_snapshot_and_log() -> No
     run(3, story)
 
 
+@pytest.mark.rotating
 def test_when_all_lose_power_at_once_nothing_acknowledged_is_missing() -> None:
     async def story(made: SnapshotCluster) -> None:
         await made.start()
@@ -124,6 +126,7 @@ async def restart_without_state(made: SnapshotCluster) -> str:
     return member.name
 
 
+@pytest.mark.rotating
 def test_a_damaged_snapshot_is_found_and_the_state_comes_from_the_leader() -> None:
     async def story(made: SnapshotCluster) -> None:
         away = await restart_without_state(made)
@@ -167,6 +170,7 @@ def test_an_idle_partition_retries_a_failed_installation_less_and_less_often(mon
     run(5, story, expected_errors=("is of no use", "has lost its state", "could not be kept"))
 
 
+@pytest.mark.rotating
 def test_a_repair_does_not_wait_for_retries_with_a_leader_whose_rows_are_damaged(monkeypatch):
     real, failures = Installer._build_store, []
 
@@ -202,6 +206,7 @@ def withhold_snapshots(monkeypatch, applies):
     return requests
 
 
+@pytest.mark.rotating
 def test_a_repair_does_not_wait_for_a_leader_that_cannot_take_a_snapshot(monkeypatch):
     requests = withhold_snapshots(monkeypatch, lambda hosted: hosted.replica.role == "leader")
 
@@ -216,6 +221,7 @@ def test_a_repair_does_not_wait_for_a_leader_that_cannot_take_a_snapshot(monkeyp
     run(5, story, expected_errors=("is of no use", "has lost its state", "a bit flipped"))
 
 
+@pytest.mark.rotating
 def test_a_fetch_that_gets_nothing_makes_way_for_other_partitions(monkeypatch):
     monkeypatch.setattr("trizone.storagenode.snapshots.installer.FETCHES_MAX", 1)
 
@@ -244,6 +250,7 @@ def test_a_fetch_that_gets_nothing_makes_way_for_other_partitions(monkeypatch):
     run(5, story, partitions=2)
 
 
+@pytest.mark.rotating
 def test_a_download_resumes_after_many_unanswered_calls(monkeypatch):
     real, chunks = Installer._request_chunk, []
 
@@ -267,6 +274,7 @@ def test_a_download_resumes_after_many_unanswered_calls(monkeypatch):
     run(5, story)
 
 
+@pytest.mark.rotating
 def test_a_repair_keeps_a_snapshot_that_was_installed_while_it_waited(monkeypatch):
     real = Installer._build_store
 
@@ -285,6 +293,7 @@ def test_a_repair_keeps_a_snapshot_that_was_installed_while_it_waited(monkeypatc
     run(5, story, expected_errors=("is of no use", "has lost its state", "a bit flipped"))
 
 
+@pytest.mark.rotating
 def test_the_pause_between_the_sources_of_a_repair_does_not_grow(monkeypatch):
     times = []
 
@@ -310,6 +319,7 @@ async def damage_a_follower(made: SnapshotCluster, fault=Damage.STORE) -> str:
     return name
 
 
+@pytest.mark.rotating
 @pytest.mark.parametrize("cause", [restart_without_state, damage_a_follower])
 @pytest.mark.parametrize(
     ("codes", "stops"),
@@ -348,6 +358,7 @@ def test_a_store_that_cannot_be_renamed_leaves_no_replica_without_state(monkeypa
     run(5, story, expected_errors=("is of no use", "has lost its state", "a bit flipped"))
 
 
+@pytest.mark.rotating
 def test_a_snapshot_that_a_follower_has_fetched_keeps_the_log_no_longer() -> None:
     """Nobody asks the node for another one, and the log is trimmed all the same."""
 
@@ -369,6 +380,7 @@ def test_a_snapshot_that_a_follower_has_fetched_keeps_the_log_no_longer() -> Non
     run(16, story)
 
 
+@pytest.mark.rotating
 @pytest.mark.parametrize("hands_over", [False, True])
 def test_a_finished_transfer_does_not_fill_the_log_before_it_times_out(hands_over):
     async def story(made):
@@ -428,6 +440,7 @@ def test_while_a_state_is_made_of_the_log_because_its_snapshot_is_damaged_the_lo
     run(15, story, log_keep_seconds=KEPT_SECONDS, expected_errors=("is of no use",))
 
 
+@pytest.mark.rotating
 def test_the_log_stays_within_its_bound_though_idle_partitions_pin_it() -> None:
     bound = 2 << 20
 
@@ -449,6 +462,7 @@ def test_the_log_stays_within_its_bound_though_idle_partitions_pin_it() -> None:
     run(6, story, partitions=3, snapshot_log_bytes=1 << 30, log_bytes_max=bound)
 
 
+@pytest.mark.rotating
 def test_a_file_that_is_mostly_empty_is_replaced_by_its_compact_copy(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("trizone.storagenode.snapshots.copier.COMPACT_BYTES", 64 << 10)
 
@@ -508,6 +522,7 @@ def test_a_retry_whose_answer_was_trimmed_is_told_so_and_not_done_again() -> Non
     run(8, story)
 
 
+@pytest.mark.rotating_repeats
 @pytest.mark.parametrize("seed", tiered(range(100, 102), slow=range(102, 108), soak=range(1000, 1100)))
 def test_crashes_at_any_moment_lose_nothing(seed: int) -> None:
     """Nodes die and lose power in the middle of whatever their disks do, while snapshots are taken, logs trimmed and

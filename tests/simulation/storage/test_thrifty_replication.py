@@ -39,6 +39,7 @@ async def _put_all(client):
     return seconds
 
 
+@pytest.mark.rotating_repeats
 @pytest.mark.parametrize(("delay", "spared"), [(0.0, False), (DELAY, True)])
 def test_the_delay_spares_syncs_and_holds_up_no_write(delay, spared):
     async def main():

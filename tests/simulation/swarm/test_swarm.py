@@ -28,12 +28,13 @@ def clean_run(seed, plan=None):
     return outcome
 
 
+@pytest.mark.rotating
 @pytest.mark.parametrize("seed", tiered(extended=fresh_seeds(2), slow=[*SWARM_FAILED, *range(1, 21)]))
 def test_every_recovery_finishes(seed):
     clean_run(seed)
 
 
-@pytest.mark.extended
+@pytest.mark.rotating
 def test_disk_faults_take_effect_and_depend_only_on_the_seed():
     kinds = ("damaged page", "aimed EIO", "full stores", "restored disk")
     plan = replace(CALM, weights=dict.fromkeys(kinds, 1), pause=(0.05, 0.3), encrypted=True)
@@ -42,7 +43,7 @@ def test_disk_faults_take_effect_and_depend_only_on_the_seed():
     assert first.trace.text() == second.trace.text()
 
 
-@pytest.mark.extended
+@pytest.mark.rotating
 def test_small_stores_grow_their_maps_and_are_compacted():
     with (
         patch.object(Environment, "_resize", autospec=True, side_effect=Environment._resize) as resize,
@@ -75,7 +76,7 @@ def test_a_threshold_that_the_node_no_longer_has_is_an_error():
         pass
 
 
-@pytest.mark.extended
+@pytest.mark.rotating
 def test_a_stall_that_healing_ends_is_a_violation(monkeypatch):
     monkeypatch.setitem(LASTING, "two dead zones", lambda storm, _: dead_nodes(storm, storm.cluster.nodes[:2]))
     outcome = run_swarm(1, replace(CALM, seconds=0.5, lasting="two dead zones"))

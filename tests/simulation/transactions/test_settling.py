@@ -52,6 +52,7 @@ def test_a_slow_coordinator_commits_at_its_first_attempt(monkeypatch):
     run(1, story, partitions=2, in_memory=True)
 
 
+@pytest.mark.rotating_repeats
 @pytest.mark.parametrize(("dies_after", "free_within"), [(0.1, 3), (3, 5), (None, SECONDS_MAX + 5)])
 @pytest.mark.parametrize("phase", [0, 0.3, 0.6])
 def test_the_items_of_a_coordinator_that_dies_or_hangs_become_free(dies_after, free_within, phase):

@@ -54,6 +54,7 @@ def test_without_its_mutant_a_plan_finds_nothing(plan):
     assert not outcome.violations, outcome.report()
 
 
+@pytest.mark.rotating_repeats
 @pytest.mark.parametrize("victim", ["router", "node-a", "node-b", "node-c"])
 def test_a_crash_at_any_step_leaves_a_transaction_whole(victim: str) -> None:
     with tempfile.TemporaryDirectory(prefix="trizone-simulation-") as folder:

@@ -62,6 +62,7 @@ def test_a_read_fails_alone():
     run_planted(story)
 
 
+@pytest.mark.rotating_repeats
 @pytest.mark.parametrize(
     ("owner", "name", "work"),
     [
@@ -107,6 +108,7 @@ def test_a_failing_region_feed_leaves_the_index_current_and_catches_up():
     assert found
 
 
+@pytest.mark.rotating
 @pytest.mark.parametrize("name", ["read", "send"])
 def test_the_archive_gets_every_change_once_its_feed_works_again(name):
     async def story(bed):
@@ -140,6 +142,7 @@ def test_an_item_whose_expiry_fails_half_decided_stays_until_that_works():
     run_planted(story)
 
 
+@pytest.mark.rotating_repeats
 @pytest.mark.parametrize(("owner", "name"), [(CutSearch, "step"), (RangeCopy, "step"), (children, "birth_batch")])
 def test_a_failing_split_is_repeated(owner, name):
     async def story(bed):
@@ -167,6 +170,7 @@ def test_a_row_that_no_snapshot_can_read_does_not_pin_the_log():
     run_planted(story, in_memory=False)
 
 
+@pytest.mark.rotating
 def test_no_periodic_job_ends_a_node():
     async def story(bed):
         await bed.call("UpdateTable", StreamSpecification={"StreamEnabled": True, "StreamViewType": "KEYS_ONLY"})

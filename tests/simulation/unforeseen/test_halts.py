@@ -56,6 +56,7 @@ async def halt_all(bed, *bug):
     return position
 
 
+@pytest.mark.rotating_repeats
 @pytest.mark.parametrize("bug", BUGS)
 def test_a_bad_entry_halts_its_partition_until_a_restart_with_mended_code(bug):
     async def story(bed):
@@ -73,6 +74,7 @@ def test_a_bad_entry_halts_its_partition_until_a_restart_with_mended_code(bug):
     run_planted(story, in_memory=False)
 
 
+@pytest.mark.rotating
 def test_the_log_is_trimmed_past_a_halted_partition_which_keeps_its_entries_over_a_power_cut():
     async def story(bed):
         position = await halt_all(bed)
@@ -92,6 +94,7 @@ def test_the_log_is_trimmed_past_a_halted_partition_which_keeps_its_entries_over
     run_planted(story, in_memory=False)
 
 
+@pytest.mark.rotating
 @pytest.mark.parametrize(
     ("role", "bug"),
     [("leader", "before the write"), ("follower", "after the write"), ("leader", "in every write of its bytes")],
@@ -148,6 +151,7 @@ def test_no_entry_is_deferred_while_an_older_node_would_take_it_for_applied(monk
     run_planted(story)
 
 
+@pytest.mark.rotating
 def test_a_halted_table_is_restored_and_deleted():
     async def story(bed):
         await bed.call("UpdateTable", StreamSpecification={"StreamEnabled": True, "StreamViewType": "KEYS_ONLY"})
@@ -194,6 +198,7 @@ def test_a_halted_index_leaves_its_table_working_and_can_be_deleted():
     run_planted(story)
 
 
+@pytest.mark.rotating_repeats
 @pytest.mark.parametrize("halts", ["the ledger", "a prepare", "a commit"])
 def test_a_transaction_that_meets_a_halt_stays_atomic(halts):
     def both(name):
@@ -298,6 +303,7 @@ def test_an_error_of_raft_stops_the_node_whatever_work_has_met_it():
     run_planted(story)
 
 
+@pytest.mark.rotating
 def test_a_node_starts_although_a_snapshot_cannot_be_unpacked():
     async def story(bed):
         await bed.fill_log_twice()

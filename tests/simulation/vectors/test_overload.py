@@ -61,6 +61,7 @@ async def searched(partitions, count, pause_s, score_seconds):
     return answers, thread.calls
 
 
+@pytest.mark.rotating
 def test_most_of_the_threads_time_goes_to_searches_that_are_answered():
     answers, calls = run_virtual(searched(1, int(3 * SECONDS / SCORE_S), SCORE_S / 3, lambda: SCORE_S))
     assert answers["failed"] > 0

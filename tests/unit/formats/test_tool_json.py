@@ -147,6 +147,7 @@ def test_incomplete_responses_are_noticed():
 
 
 @pytest.mark.extended
+@pytest.mark.rotating_repeats
 @pytest.mark.parametrize("around", ['{"$metadata":{},"Items":[%s]}', '{"RequestItems":{"t":[%s]}}'])
 def test_a_long_line_of_items_is_not_held_in_memory(monkeypatch, around):
     monkeypatch.setattr(json_text, "RECORD_BYTES_MAX", 1 << 16)

@@ -29,6 +29,7 @@ def check(tmp_path):
     return run
 
 
+@pytest.mark.rotating
 def test_a_failed_pattern_gives_1_and_names_stay_text(check):
     done = check(
         (EXAMPLES / "users.toml").read_text() + '[patterns."by \\u001b[2Jname"]\nread = "profile"\ngiven = "name"\n'

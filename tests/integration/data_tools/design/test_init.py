@@ -110,7 +110,7 @@ def test_a_schema_gets_generated_keys(init, source):
     assert list(init(source)[0]["patterns"]) == ["get source", "put source", "query source"]
 
 
-@pytest.mark.extended
+@pytest.mark.rotating
 def test_a_template_takes_parameters(init):
     assert "Stage" in init(TEMPLATE, code=2)[1]
     assert init(TEMPLATE, "--parameter", "Stage=dev")[0]["tables"] == {

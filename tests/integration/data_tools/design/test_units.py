@@ -41,6 +41,7 @@ def checked(cluster):
             client.call("DeleteTable", TableName=name)
 
 
+@pytest.mark.rotating_repeats
 @pytest.mark.parametrize(
     ("design", "units"),
     [
@@ -132,6 +133,7 @@ def random_read(choose, keys, indexes):
     return pattern | (choose.choice([{}, {"index": choose.choice(sorted(indexes))}]) if indexes else {})
 
 
+@pytest.mark.rotating_repeats
 @pytest.mark.parametrize("seed", SEEDS)
 def test_generated_designs(checked, seed):
     prediction, actual = checked(random_design(seed), split=seed % 4 == 3)

@@ -142,6 +142,7 @@ def test_a_value_beyond_the_sample_is_warned_of_or_asked_about(client, change, c
     assert "replaces values of 'points' in {" in seen[0]
 
 
+@pytest.mark.rotating_repeats
 @pytest.mark.parametrize(
     ("options", "answer", "code"), [(["--ask"], b"yes\n", 0), (["--ask"], b"", 1), ([], b"no\n", 0)]
 )

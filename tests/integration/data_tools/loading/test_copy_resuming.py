@@ -35,6 +35,7 @@ def index_states(side):
     return {each["IndexName"]: each["IndexStatus"] for each in side.table().get("GlobalSecondaryIndexes", ())}
 
 
+@pytest.mark.rotating
 @pytest.mark.parametrize("options", [[], ["--append"]])
 def test_a_copy_resumes_after_its_credentials_expire(sides, options):
     checkpoint = stop_after_two_pages(sides, **INDEXED)
@@ -82,6 +83,7 @@ def test_ten_failures_in_a_row_of_either_side_are_retried(sides):
     assert sides.destination.items() == orders(25)
 
 
+@pytest.mark.rotating
 def test_a_longer_outage_of_the_destination_loses_no_page(sides):
     sides.source.create("orders", orders(35))
     sides.destination.before["BatchWriteItem"] = on_calls(range(2, 99), OUTAGE)
@@ -139,6 +141,7 @@ def test_a_killed_copy_resumes(sides):
     assert (sides.destination.items(), index_states(sides.destination)) == (orders(45), {"owners": "ACTIVE"})
 
 
+@pytest.mark.rotating
 def test_finished_tables_are_not_copied_again(sides):
     sides.source.create("first", orders(2))
     sides.source.create("second", orders(2))
@@ -150,7 +153,7 @@ def test_finished_tables_are_not_copied_again(sides):
 
 
 @pytest.mark.parametrize(("options", "newer"), [([], 35), (["--append"], 20)])
-@pytest.mark.extended_once
+@pytest.mark.slow
 def test_a_resumed_copy_replaces_newer_items_only_with_append(sides, options, newer):
     stop_after_two_pages(sides)
     for item in orders(35, "7"):
@@ -160,6 +163,7 @@ def test_a_resumed_copy_replaces_newer_items_only_with_append(sides, options, ne
     assert ("not replaced: 15." in sides.err) == (not options)
 
 
+@pytest.mark.rotating
 def test_a_recreated_source_is_not_mixed_into_the_copy(sides):
     stop_after_two_pages(sides)
     sides.source.recreate(orders(35, "7"))
@@ -172,6 +176,7 @@ def test_a_recreated_source_is_not_mixed_into_the_copy(sides):
     assert sides.destination.items() == orders(35, "7")
 
 
+@pytest.mark.rotating
 def test_a_recreated_destination_keeps_its_items(sides):
     stop_after_two_pages(sides, **INDEXED)
     sides.destination.recreate(orders(35, "7"))
@@ -183,7 +188,7 @@ def test_a_recreated_destination_keeps_its_items(sides):
 
 
 @pytest.mark.parametrize("change", ["delete", "recreate"])
-@pytest.mark.extended_once
+@pytest.mark.slow
 def test_a_destination_that_lost_its_items_gets_all_of_them(sides, change):
     stop_after_two_pages(sides)
     getattr(sides.destination, change)()
@@ -211,12 +216,14 @@ def test_a_destination_that_is_recreated_during_the_copy_is_left_alone(sides):
     assert sides.destination.items() == orders(25, "7")
 
 
+@pytest.mark.rotating
 def test_a_restart_still_adds_the_indexes(sides):
     stop_after_two_pages(sides, **INDEXED)
     assert sides.copy("--restart", "--append") == 0
     assert (sides.source.count("Scan"), index_states(sides.destination)) == (4, {"owners": "ACTIVE"})
 
 
+@pytest.mark.rotating
 def test_a_checkpoint_that_does_not_fit_is_refused(sides):
     named = ("--checkpoint", "saved.json")
     checkpoint = stop_after_two_pages(sides, *named)
@@ -253,6 +260,7 @@ def test_only_a_named_checkpoint_must_be_writable(sides, monkeypatch):
     assert sides.destination.items() == orders(15)
 
 
+@pytest.mark.rotating
 @pytest.mark.parametrize(("table_id", "code"), [("same", 0), ("", 1)])
 def test_a_changing_time_of_creation_stops_a_run_only_without_a_table_id(sides, table_id, code):
     sides.source.create("orders", orders(3))
@@ -268,6 +276,7 @@ def tags_of(side):
     return side.client.call("ListTagsOfResource", ResourceArn=side.table()["TableArn"])["Tags"]
 
 
+@pytest.mark.rotating
 def test_append_completes_an_unfinished_copy_without_its_checkpoint(sides):
     ceilings, tags = {"MaxReadRequestUnits": 900, "MaxWriteRequestUnits": 900}, [{"Key": "a", "Value": "b"}]
     lifetime = {"TimeToLiveStatus": "ENABLED", "AttributeName": "ends"}
@@ -306,7 +315,7 @@ def test_swapped_sides_get_no_advice_to_append(sides, options):
         checkpoint.unlink(missing_ok=True)
 
 
-@pytest.mark.extended_once
+@pytest.mark.slow
 @pytest.mark.parametrize("refused", ["", "CreateTable", "ListTagsOfResource", "UntagResource"])
 def test_a_copy_needs_neither_room_nor_permission_for_its_tag(sides, refused):
     tags = [{"Key": f"{each:02}", "Value": ""} for each in range(1 if refused else 50)]

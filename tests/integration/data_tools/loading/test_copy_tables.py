@@ -34,6 +34,7 @@ def create_with_violations(sides):
     return items
 
 
+@pytest.mark.rotating
 def test_items_that_predate_an_index_stay_in_the_table_and_out_of_the_index(sides):
     items = create_with_violations(sides)
     assert sides.copy() == 0
@@ -133,6 +134,7 @@ def test_expired_items_are_copied_and_counted(sides):
     assert "its time to live will delete: 1." in sides.err
 
 
+@pytest.mark.rotating
 @pytest.mark.parametrize("command", ["copy", "import"])
 def test_settings_that_a_new_table_does_not_get_are_named(sides, command):
     warm = {"WarmThroughput": {"ReadUnitsPerSecond": 12_000, "WriteUnitsPerSecond": 9_000, "Status": "ACTIVE"}}
@@ -220,6 +222,7 @@ def test_an_arn_of_another_account_names_the_source(sides):
     assert sides.source.count("Scan") == 1
 
 
+@pytest.mark.rotating
 def test_a_copy_that_loses_the_permission_to_add_its_indexes_does_so_later(sides):
     sides.source.create("orders", orders(2), **INDEXED)
     sides.destination.before["UpdateTable"] = on_calls([2], Refusal("AccessDeniedException"))  # the first only asks

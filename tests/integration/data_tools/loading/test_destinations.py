@@ -52,6 +52,7 @@ def command(request, sides):
     return ["table", "import", "orders.json", "--key", "id", "--endpoint"]
 
 
+@pytest.mark.rotating
 def test_a_name_of_aws_is_refused_without_a_look_up(sides, command, monkeypatch):
     """The loopback address stands in for such a name."""
     monkeypatch.setattr("trizone.toolkit.client.destination.aws_region_in", {"127.0.0.1": "eu-west-1"}.get)

@@ -242,7 +242,7 @@ def test_a_bad_seed_names_the_file_and_the_cause(seed, tmp_path):
             Cluster(seed=tmp_path / folder).start()
 
 
-@pytest.mark.extended
+@pytest.mark.rotating
 @pytest.mark.usefixtures("seed")
 def test_the_fixtures_follow_the_seed_fixture_and_the_marker(tmp_path):
     table_in(tmp_path / "other", "users", "id\na\n")

@@ -22,7 +22,7 @@ from trizone.faults import Faults
 from trizone.toolkit.client.router_client import RouterClient
 from trizone.toolkit.client.target import parse_endpoint
 
-pytestmark = pytest.mark.extended
+pytestmark = pytest.mark.rotating
 
 ADMIN, READER, SECRET = "TRIZEXAMPLEEXAMPLE01", "TRIZEXAMPLEEXAMPLE02", "a-secret-for-this-test"
 READS = {"Effect": "Allow", "Action": ["dynamodb:Describe*", "dynamodb:Scan"], "Resource": "*"}

@@ -23,6 +23,7 @@ def empty_folder(tmp_path, monkeypatch):
         monkeypatch.delenv(name, raising=False)
 
 
+@pytest.mark.rotating
 def test_a_running_cluster_is_named_and_left_alone(monkeypatch, capsys):
     with running("--single-process", "--port", "0") as up, socket.socket() as closed:
         port = int(up.endpoint().rpartition(":")[2])

@@ -61,6 +61,7 @@ def succeed(*arguments):
     return result.stdout
 
 
+@pytest.mark.rotating
 def test_the_fixtures_work(tmp_path):
     (tmp_path / "test_orders.py").write_text(USERS_TEST)
     result = subprocess.run([sys.executable, "-m", "pytest"], cwd=tmp_path, capture_output=True, text=True, timeout=60)

@@ -30,6 +30,7 @@ def admin():
         yield f"127.0.0.1:{held.getsockname()[1]}"
 
 
+@pytest.mark.rotating
 @pytest.mark.parametrize("setting", ["listen", "metrics_listen"])
 @pytest.mark.parametrize(
     "service", [name if name == "storagenode" else pytest.param(name, marks=pytest.mark.slow) for name in SETTINGS]

@@ -19,7 +19,7 @@ from trizone.scenario.experiment import Experiment
 from trizone.toolkit.client import connect
 from trizone.toolkit.client.target import SettingsFiles, parse_endpoint
 
-pytestmark = pytest.mark.extended
+pytestmark = pytest.mark.rotating
 
 WAYS = ("data", "port", "endpoint", "config", "config of a node", "remote")
 USERS = """

@@ -73,10 +73,12 @@ def test_a_first_test_imports_nothing_heavy_and_pytest_does_not_compile_the_clus
     assert loaders["trizone.errors"] == loaders["trizone.router.service"] == "SourceFileLoader"
 
 
+@pytest.mark.rotating
 def test_a_router_process_has_all_its_modules_before_it_serves():
     assert subprocess.check_output([sys.executable, "-c", ROUTER], text=True).split() == []
 
 
+@pytest.mark.rotating_repeats
 @pytest.mark.parametrize(
     ("words", "unwanted"),
     [

@@ -18,6 +18,7 @@ from trizone.toolkit.client.target import parse_endpoint
 pytestmark = pytest.mark.extended
 
 
+@pytest.mark.rotating
 def test_requests_are_printed_as_they_come(trizone_cluster, trizone_client):
     client = trizone_client
     create(client, name="orders")

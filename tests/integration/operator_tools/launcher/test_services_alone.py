@@ -37,6 +37,7 @@ def _ended(service: str, data: Path, **settings: str) -> tuple[int, str]:
     return done.returncode, done.stderr
 
 
+@pytest.mark.rotating_repeats
 @pytest.mark.parametrize("service", SERVICES)
 def test_a_certificate_of_another_role_is_one_sentence(service: str, tmp_path: Path) -> None:
     assert service in ROLES
@@ -51,11 +52,13 @@ def test_a_certificate_of_another_role_is_one_sentence(service: str, tmp_path: P
     assert _ended(service, tmp_path, **settings) == (2, sentence)
 
 
+@pytest.mark.rotating
 def test_certificates_of_https_that_cannot_be_used_are_one_sentence(tmp_path: Path) -> None:
     settings = {"TRIZONE_HTTPS_CERTIFICATE": "/none.pem", "TRIZONE_HTTPS_KEY": "/none-key.pem"}
     assert _ended("router", tmp_path, **settings) == (2, "Cannot read /none.pem: No such file or directory.\n")
 
 
+@pytest.mark.rotating
 def test_a_node_in_containers_takes_a_folder_and_ends_cleanly(tmp_path: Path) -> None:
     """As in deploy/compose.yaml: the environment alone, two nodes on one volume, SIGTERM."""
     ports = choose({"one": ("listen", "metrics"), "two": ("listen", "metrics")}, {})

@@ -35,7 +35,7 @@ def test_a_suspended_server_is_stopped_by_its_port():
         assert up.process.wait(10) == 0
 
 
-@pytest.mark.extended
+@pytest.mark.rotating
 def test_a_cluster_whose_folder_was_deleted_is_stopped_by_its_port(tmp_path):
     data = tmp_path / "data"
     with running("--data", str(data), "--port", "0") as up:

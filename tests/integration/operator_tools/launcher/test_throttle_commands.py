@@ -58,6 +58,7 @@ def test_throttling_is_switched_while_the_cluster_runs_and_stays_so_after_a_rest
         becomes(400)
 
 
+@pytest.mark.rotating
 def test_a_tables_switch_applies_at_once_in_one_region_and_spares_replication():
     with Cluster(auto_admins=3, credentials=KEYS, other_regions=["eu-west-1"]) as cluster:
         home, europe = (cluster.client(region=region, config=NO_RETRIES) for region in cluster.regions)
@@ -87,6 +88,7 @@ def samples(families, name):
     return [sample for family in families for sample in family.samples if sample.name.endswith(name) and sample.value]
 
 
+@pytest.mark.rotating
 def test_hot_keys_are_named_to_admins_and_are_no_labels(trizone, monkeypatch):
     monkeypatch.setenv("AWS_REGION", "us-east-1")
     monkeypatch.setenv("AWS_ACCESS_KEY_ID", "ADMIN")

@@ -17,7 +17,7 @@ from trizone.toolkit.client import connect, kept_records
 from trizone.toolkit.client.router_client import RouterClient
 from trizone.toolkit.client.target import parse_endpoint
 
-pytestmark = pytest.mark.extended
+pytestmark = pytest.mark.rotating
 
 
 @pytest.fixture(scope="module")

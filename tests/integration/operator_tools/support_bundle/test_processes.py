@@ -18,7 +18,7 @@ from trizone.cluster.features import SUPPORTED_LEVEL
 from trizone.cluster.process_report import VERSION
 from trizone.toolkit.local.ports import choose
 
-pytestmark = pytest.mark.extended
+pytestmark = pytest.mark.rotating
 
 NODES = {"us-east-1a-1", "us-east-1b-1", "us-east-1c-1"}
 ROUTERS = {"router-1", "router-2"}

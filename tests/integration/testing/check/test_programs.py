@@ -23,6 +23,7 @@ def test_counting(filled):
 """
 
 
+@pytest.mark.rotating_repeats
 @pytest.mark.parametrize("name", ["wrappers", "weakly_tested"])
 def test_bugs_are_found_behind_wrappers_and_weak_tests(tmp_path, name):
     checked = check(tmp_path, f"{name}_tests.py")
@@ -30,6 +31,7 @@ def test_bugs_are_found_behind_wrappers_and_weak_tests(tmp_path, name):
     assert checked.findings(confirmed=False) == marked(f"{name}.py", verb="suspects"), checked.output
 
 
+@pytest.mark.rotating
 def test_races_are_found_unless_something_guards_them_and_fail_no_check(tmp_path):
     checked = check(tmp_path, "races_tests.py", "--trizone-only=race")
     assert checked.findings() == marked("races.py"), checked.output

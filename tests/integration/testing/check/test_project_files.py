@@ -327,6 +327,7 @@ def scripts(*steps):
 
 
 @pytest.mark.extended
+@pytest.mark.rotating_repeats
 @pytest.mark.parametrize(
     ("size", "steps"),
     [
@@ -465,7 +466,7 @@ def test_adding(own_settings, filled):
 """
 
 
-@pytest.mark.extended_once
+@pytest.mark.slow
 @pytest.mark.parametrize("last_step", ["pass", "pytest.fail()", "threading.Event().wait()", "raise KeyboardInterrupt"])
 def test_an_interrupted_rerun_is_torn_down_before_it_is_undone(tmp_path, last_step):
     (tmp_path / "test_it.py").write_text(INTERRUPTED_TESTS.replace("LAST_STEP", last_step))

@@ -36,6 +36,7 @@ def earlier():
 
 
 @pytest.mark.extended
+@pytest.mark.rotating_repeats
 @pytest.mark.parametrize("ending", ["running", "stopped", "running again"])
 def test_nothing_is_left_from_the_test_before(trizone_cluster, trizone_client, earlier, ending):
     streams = trizone_cluster.client("dynamodbstreams")

@@ -13,6 +13,7 @@ def test_buckets_and_markers_under_pytest(tmp_path):
     assert "Warning: the object in/../../escaped of moto's bucket was not imported" in output
 
 
+@pytest.mark.rotating
 def test_the_decorator_under_unittest(tmp_path):
     output = run_suite(tmp_path, "trizone.unittest", "beside_moto.py")
     assert "Ran 3 tests" in output, output

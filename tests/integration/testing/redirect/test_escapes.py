@@ -101,7 +101,7 @@ def test_a_node_request_for_aws_arrives_at_trizone(tmp_path):
     assert json.JSONDecoder().raw_decode(done.stdout)[0] == {"TableNames": []}
 
 
-@pytest.mark.extended
+@pytest.mark.rotating
 @pytest.mark.skipif(not shutil.which("node"), reason="needs Node")
 def test_node_is_redirected_however_it_names_aws(tmp_path):
     output = run_python(tmp_path, "trizone", "run", "--", "node", "-e", BY_URL).stdout

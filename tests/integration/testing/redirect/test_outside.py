@@ -66,7 +66,7 @@ def test_a_command_may_set_its_own_options_for_pytest(tmp_path, more):
     assert "Trizone served 1 request.\n1 passed" in output, output
 
 
-@pytest.mark.extended_once
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("file", "text", "variables", "options"),
     [

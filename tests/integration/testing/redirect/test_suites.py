@@ -69,7 +69,7 @@ def test_a_suite_for_moto_runs_unchanged(tmp_path):
     assert "in a test run, which has ended" in output
 
 
-@pytest.mark.extended
+@pytest.mark.rotating
 @pytest.mark.parametrize(
     "words",
     [

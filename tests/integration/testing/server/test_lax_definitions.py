@@ -63,7 +63,7 @@ def test_a_lenient_suite_passes_with_one_warning_for_each_definition(tmp_path, w
     assert ("\n6 passed" in output, corrections(output, WARNING)) == (True, CORRECTIONS), output
 
 
-@pytest.mark.extended
+@pytest.mark.rotating
 def test_without_the_option_the_summary_names_the_line_the_correction_and_the_option(tmp_path):
     output = run_suite(tmp_path, *PYTEST, "--tb=no", "--trizone", SUITE)
     assert ("\n6 errors" in output, corrections(output, "  ")) == (True, CORRECTIONS), output

@@ -46,7 +46,7 @@ def test_a_signal_reaches_the_command_and_its_children(number):
     assert number == signal.SIGKILL or run.line_with("no request reached Trizone")
 
 
-@pytest.mark.extended_once
+@pytest.mark.slow
 @pytest.mark.parametrize(("words", "code", "text"), [((), 2, "Name the command"), (("absent-x",), 127, "absent-x")])
 def test_a_missing_command_is_named(words, code, text):
     done = finished("run", *words)

@@ -41,6 +41,7 @@ def test_python_suites(tmp_path, words, tests, expected):
     assert re.findall(r"(\w+)!", run_suite(tmp_path, *words, "test_probe.py")) == expected
 
 
+@pytest.mark.rotating
 @pytest.mark.parametrize(
     ("options", "expected"), [([], "strict!"), pytest.param(["--set", "strict=false"], "lenient!", marks=slow)]
 )

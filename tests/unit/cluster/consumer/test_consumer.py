@@ -142,7 +142,7 @@ async def test_a_state_that_is_too_large_or_missing(state, last):
     assert (world.calls[-1][1]["isWindowTerminatedEarly"], len(world.failures)) == (last == "early", last == "failed")
 
 
-@pytest.mark.extended
+@pytest.mark.rotating
 @virtual
 async def test_a_function_that_fails_for_ever_holds_bounded_memory_and_stops_no_other_shard():
     world = World(shards=60, batch_size=1_000)

@@ -26,6 +26,7 @@ asyncio.run(main())
 
 
 @pytest.mark.extended
+@pytest.mark.rotating_repeats
 @pytest.mark.parametrize("sent", [b"", b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"], ids=["nothing", "preface"])
 def test_a_stop_during_a_handshake_does_not_crash_the_process(sent):
     ran = subprocess.run([sys.executable, "-c", PROGRAM.format(sent=sent)], capture_output=True, check=False)

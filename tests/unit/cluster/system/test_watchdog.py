@@ -74,6 +74,7 @@ def test_the_first_process_of_a_container_ends_too():
 
 
 @pytest.mark.extended
+@pytest.mark.rotating_repeats
 @pytest.mark.parametrize(
     ("statement", "limit_s"),
     [
@@ -94,7 +95,7 @@ def test_a_process_that_does_not_hang_outlives_one_with_twice_its_limit(statemen
         assert process.returncode == 0
 
 
-@pytest.mark.extended
+@pytest.mark.rotating
 @pytest.mark.parametrize(
     "statement", ["compute()", "(worker := threading.Thread(target=compute)).start(); worker.join()"]
 )

@@ -22,6 +22,7 @@ def met(choice):
     return [each.is_met for each in shop_outcome(choice).goals]
 
 
+@pytest.mark.rotating
 @pytest.mark.parametrize(
     ("choice", "busiest", "verdict"),
     [
@@ -49,6 +50,7 @@ def test_the_answer_solves_the_challenge_and_leaves_three_queries():
     assert "sparse or sharded" in outcome.queries[BY_STATUS].remedy
 
 
+@pytest.mark.rotating
 def test_the_date_alone_is_not_unique_and_the_id_alone_gives_no_periods():
     by_date, by_id = (shop_outcome(ShopChoice("customerId", key)) for key in ("orderDate", "orderId"))
     assert "overwrite" in by_date.overwrites.text
@@ -58,6 +60,7 @@ def test_the_date_alone_is_not_unique_and_the_id_alone_gives_no_periods():
     assert "the date must come first" in by_id.hint
 
 
+@pytest.mark.rotating
 def test_filtering_a_constant_partition_serves_no_query_even_when_it_is_sharded():
     assert met(ShopChoice("status", "orderKey")) == [False, True, False, False]
     sharded = ShopChoice("status", "orderKey", suffix="random", shards=8)
@@ -73,11 +76,13 @@ def test_a_lower_rate_cools_the_bars_but_does_not_solve_the_challenge():
     assert "Raise the rate" in outcome.hint
 
 
+@pytest.mark.rotating
 def test_only_a_computed_suffix_finds_an_order_with_one_read():
     assert "takes 8 requests" in shop_outcome(ShopChoice("status", "orderKey", suffix="random", shards=8)).sharding
     assert "takes 1 request," in shop_outcome(ShopChoice("status", "orderKey", suffix="computed", shards=8)).sharding
 
 
+@pytest.mark.rotating
 def test_indexes_serve_the_other_queries_with_bars_and_costs_of_their_own():
     indexes = IndexChoice("storeId"), IndexChoice("orderId", projection="KEYS_ONLY"), IndexChoice("status", shards=8)
     outcome = shop_outcome(ShopChoice("customerId", "orderKey", indexes=indexes))
@@ -91,6 +96,7 @@ def test_indexes_serve_the_other_queries_with_bars_and_costs_of_their_own():
     assert [each.cost_share for each in outcome.costs] == pytest.approx([0.25] * 4, abs=0.01)
 
 
+@pytest.mark.rotating
 def test_a_local_index_gives_periods_and_doubles_the_load_of_the_table():
     outcome = shop_outcome(ShopChoice("customerId", "orderId", indexes=(IndexChoice("", "orderDate"),)))
     assert [max(each.load.partitions) for each in outcome.loads] == [550]

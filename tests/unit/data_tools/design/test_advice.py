@@ -82,6 +82,7 @@ def test_older_tables_and_other_keys_stay_apart_up_to_a_limit():
     assert (len(found.all), groups[-1]) == (GROUPS_MAX, None)
 
 
+@pytest.mark.rotating_repeats
 @pytest.mark.parametrize("name", ["orders", "orders-3f9a1c"])
 @pytest.mark.parametrize("change", ["gains an index", "loses an index", "is created again"])
 def test_a_table_that_changes_has_its_storage_counted_once(name, change):

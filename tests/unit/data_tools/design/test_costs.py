@@ -15,6 +15,7 @@ def dollars(**use):
     return tuple(round(each, 2) for each in (bill.on_demand, bill.provisioned, bill.storage, bill.other))
 
 
+@pytest.mark.rotating
 def test_1500_writes_a_second():
     plain, indexed, quiet = (
         report(each) for each in (shop(), shop(indexes=THREE_INDEXES), shop() | {"utilization": 0.2})
@@ -69,6 +70,7 @@ def test_prices_are_dated_and_can_be_overridden():
     assert (changed.bill.on_demand, changed.prices.date) == (pytest.approx(4_927.5), "2026-09-11, changed")
 
 
+@pytest.mark.rotating
 def test_an_index_that_doubles_the_cost_for_a_twentieth_of_the_queries():
     patterns = {"own": read(given="customerId", per_second=0.95), "by_id": read(given="orderId", per_second=0.05)}
     design = shop(indexes={"by_id": {"partition_key": "orderId"}}, place=PLACE, **patterns)

@@ -13,13 +13,13 @@ SHOP = (EXAMPLES / "food-shop.toml").read_text()
 USERS = (EXAMPLES / "users.toml").read_text()
 
 
-@pytest.mark.extended
+@pytest.mark.rotating
 @pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
 def test_a_file_saved_on_windows_gives_the_same_usage(encoding):
     assert prediction_of(SHOP.replace("\n", "\r\n").encode(encoding)).usage == prediction_of(SHOP.encode()).usage
 
 
-@pytest.mark.extended
+@pytest.mark.rotating
 def test_the_design_in_the_manual_works():
     text = re.search(r"```toml\n(.*?)```", (ROOT / "docs/using/design-file.md").read_text(), re.S)[1]
     assert [each.failure for each in prediction_of(text.encode()).usage.patterns] == ["", "", ""]

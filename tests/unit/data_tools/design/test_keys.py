@@ -7,6 +7,7 @@ from tests.support.samples.designs import PLACE, example, findings, predicted, r
 pytestmark = pytest.mark.extended
 
 
+@pytest.mark.rotating_repeats
 @pytest.mark.parametrize(
     ("key", "busiest", "is_hot"),
     [
@@ -60,6 +61,7 @@ def test_only_a_computed_suffix_finds_an_item_with_one_read(shard, requests):
     assert (every.operation, every.requests, every.items_returned) == ("Query", 4, 1_500)
 
 
+@pytest.mark.rotating_repeats
 @pytest.mark.parametrize(
     ("sort_key", "is_unique", "has_periods"),
     [("orderKey", True, True), ("orderDate", False, True), ("orderId", True, False)],
@@ -102,6 +104,7 @@ def test_a_local_index_limits_a_growing_collection_to_10_gb():
     assert "fail at 10 GB, in 24." in finding.text
 
 
+@pytest.mark.rotating_repeats
 @pytest.mark.parametrize(
     ("change", "grows"),
     [
@@ -126,6 +129,7 @@ def test_updates_spread_their_new_values():
     assert max(each.keys[0].units for each in report(design).loads) < 50
 
 
+@pytest.mark.rotating
 def test_the_two_sides_of_a_relation_can_be_its_identity():
     design = shop("customerId", "amount", place=PLACE, mine=read(given="customerId"))
     assert report(design).failed

@@ -20,6 +20,7 @@ def test_a_customers_orders_take_a_query():
     assert 12 <= period.items_read == period.items_returned < 16
 
 
+@pytest.mark.rotating_repeats
 @pytest.mark.parametrize(
     ("pattern", "remedy"),
     [
@@ -98,6 +99,7 @@ def test_a_sparse_index_has_no_hot_key_and_serves_only_its_items():
     assert verdict(read(index="placed"), **sparse).failure == "The index placed leaves out 150 of its items."
 
 
+@pytest.mark.rotating
 @pytest.mark.parametrize(("index", "requests"), [({"local": True}, 1), ({"partition_key": "customerId"}, 2)])
 def test_attributes_that_an_index_lacks_cost_a_read_of_each_item(index, requests):
     indexes = {"by_amount": index | {"sort_key": "amount", "projection": "KEYS_ONLY"}}
@@ -148,6 +150,7 @@ def test_a_wrong_expectation_or_a_transaction_without_a_key_fails():
     assert "only by their whole key" in verdict(read(given="customerId", transaction=True)).failure
 
 
+@pytest.mark.rotating_repeats
 @pytest.mark.parametrize(
     ("pattern", "items_read", "items_returned"),
     [
@@ -217,6 +220,7 @@ def test_sharded_reads_are_scaled_to_production(shard):
     assert use.items_read == pytest.approx(3_000_000)
 
 
+@pytest.mark.rotating_repeats
 @pytest.mark.parametrize(
     ("where", "items_read"), [({"amount": {">": 180}}, 100), ({"orderDate": {">": "2026-09-29"}}, 10)]
 )

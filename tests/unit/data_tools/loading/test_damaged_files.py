@@ -86,6 +86,7 @@ def damaged(name, count):
             yield f"bit {bit} of {at}, seed {SEED}", flipped(data, at, bit), False
 
 
+@pytest.mark.rotating_repeats
 @TIERS
 @pytest.mark.parametrize("name", PACKED)
 def test_a_damaged_file_gives_all_items_or_none(tmp_path, name, count):
@@ -207,6 +208,7 @@ DOCUMENTS = {
 }
 
 
+@pytest.mark.rotating_repeats
 @pytest.mark.parametrize("name", DOCUMENTS)
 def test_a_cut_json_document_is_an_error(tmp_path, name):
     data = DOCUMENTS[name]

@@ -95,6 +95,7 @@ def draw_select(random, pk):
 
 
 @pytest.mark.extended
+@pytest.mark.rotating_repeats
 @pytest.mark.parametrize(
     ("operation", "draw"), [(query, draw_query), (scan, draw_scan), (execute_statement, draw_select)]
 )

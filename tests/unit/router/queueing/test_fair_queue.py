@@ -23,7 +23,7 @@ def take_all(queue, now=0.0):
     return taken
 
 
-@pytest.mark.extended
+@pytest.mark.rotating
 def test_a_thousand_heavy_flows_take_turns_within_the_pool_and_a_light_one_passes():
     queue = FairQueue()
     for table in range(1_000):

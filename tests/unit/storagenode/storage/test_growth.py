@@ -57,7 +57,7 @@ def without_deadlock(copy):
         assert not rescued, "the write waited for the copy"
 
 
-@pytest.mark.extended
+@pytest.mark.rotating
 def test_the_map_grows_tenfold_with_a_copy_a_scan_and_a_walk_open(store):
     add_mebibytes(store, 8)
     copy, scan, walk = store.copy(), store.scan(b"", b""), store.begin_walk()
