@@ -23,6 +23,7 @@ from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.serving.broken_links import broken_links
 from trizone.storagenode.serving.dispatch import Dispatcher, refuse_foreign_router
 from trizone.storagenode.serving.relay import Relay
+from trizone.storagenode.upkeep.region_start import RegionStart
 
 
 class Endpoints:
@@ -41,9 +42,11 @@ class Endpoints:
         time_keeper: TimeKeeper,
         transport: CheckedTransport,
         expiring_certificates: Callable[[], list[common_pb2.ExpiringCertificate]],
+        region_start: RegionStart,
         *,
         needs_mincore: bool,
     ) -> None:
+        self._region_start = region_start
         self._needs_mincore = needs_mincore
         self._transport = transport
         self._expiring_certificates = expiring_certificates
@@ -84,6 +87,7 @@ class Endpoints:
         report.refusals.extend(self._transport.refusals.shown())
         report.expiring_certificates.extend(self._expiring_certificates())
         report.needs_mincore = self._needs_mincore
+        report.is_region_starting = self._region_start.is_under_way
         if self._transport.leader.is_current:
             report.leader_run = self._transport.leader.run
         return report.SerializeToString()

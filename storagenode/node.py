@@ -425,7 +425,7 @@ class StorageNode:
         self.load_checks = LoadChecks(parts)
         seams = self._seams
         scratch = Scratch(seams.disk, settings.data, parts.executor, seams.random, settings.disk_reserve_bytes)
-        self.feeds = Feeds(parts, self.calls, self.report_soon, scratch, self._lacks_space)
+        self.feeds = Feeds(parts, self.calls, self.report_soon, scratch, self._lacks_space, self.upkeep.stale_items)
         self.splits = Splits(parts, self.snapshots.copier, lambda: self.registry, self.elections.beat_soon)
         self.encrypting = Encrypting(parts, self.snapshots, self.splits.copies)
         self._loops += [
@@ -535,7 +535,8 @@ class StorageNode:
             clock, tasks, parts.reader, pressure, replicas.get, lambda: self.log.pending_bytes, self.upkeep.rewinding
         )
         lazy, expects = self.registry if self._seams.lazy_partitions else None, self.splits.participants.expects
-        dispatcher = Dispatcher(replicas.get, expects, reads, writes, space, clock, self.load, lazy)
+        stale_items = self.upkeep.stale_items
+        dispatcher = Dispatcher(replicas.get, expects, reads, writes, stale_items, space, clock, self.load, lazy)
         self._endpoints: Endpoints = Endpoints(
             parts,
             self.reports,
@@ -545,6 +546,7 @@ class StorageNode:
             self.time_keeper,
             self.transport,
             self._seams.expiring_certificates,
+            self.upkeep.region_start,
             needs_mincore=self._seams.needs_mincore,
         )
         self._loops.append(self.monitor.run)

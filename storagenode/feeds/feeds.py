@@ -24,6 +24,7 @@ from trizone.storagenode.feeds.stream_trimming import open_trimming
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.state.changes.readers import STREAM
+from trizone.storagenode.upkeep.stale_items import StaleItemGuard
 
 
 class Feeds:
@@ -39,12 +40,13 @@ class Feeds:
         report: Callable[[], None],
         scratch: Scratch,
         is_low_on_space: Callable[[HostedReplica], bool],
+        stale_items: StaleItemGuard,
     ) -> None:
         settings, clock, replicas = parts.settings, parts.clock, parts.replicas.__iter__
         share = parts.level.shares[NodeJob.OWN_JOBS]
         self.loop = ReaderLoop(clock, replicas, requests, report, share)
         self.indexes = Propagation(self.loop, clock, requests, BlockFills(requests, parts.tasks, share, scratch))
-        self.regions = Regions(self.loop, clock, settings.region_retention, parts.topology)
+        self.regions = Regions(self.loop, clock, settings.region_retention, parts.topology, stale_items)
         trimming = partial(open_trimming, clock, is_low_on_space)
         self.loop.register(STREAM, Consumer(trimming, retention=settings.stream_retention))
         self.rollover = ShardRollover(

@@ -37,6 +37,7 @@ from trizone.storagenode.state.terms import encode_term
 from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.paging.lookups import RowRange
 from trizone.storagenode.storage.paging.probe import RowProbe
+from trizone.storagenode.upkeep.stale_items import StaleItemGuard
 
 CHECKPOINT_SECONDS: Final = 0.5
 """Minimum interval between checkpoints of a region's progress. Later changes are resent after a crash."""
@@ -55,7 +56,15 @@ class _LeaderState:
 class Regions:
     """Serves replicators for all partitions. `retention`: seconds that undelivered changes are kept."""
 
-    def __init__(self, loop: ReaderLoop, clock: Clock, retention: float, topology: Callable[[], Topology]) -> None:
+    def __init__(
+        self,
+        loop: ReaderLoop,
+        clock: Clock,
+        retention: float,
+        topology: Callable[[], Topology],
+        stale_items: StaleItemGuard,
+    ) -> None:
+        self._stale_items = stale_items
         self._topology = topology
         self._loop = loop
         self._clock = clock
@@ -154,6 +163,7 @@ class Regions:
                 reply.went_back = True
             elif not roll_call.has_passed(request.number) and led.term_at <= partition.applied.position:
                 led.term_at = hosted.propose(encode_term(request.roll_call.term))
+            self._stale_items.record_roll_call(hosted, table, request.number, went_back=reply.went_back)
         if roll_call.has_passed(request.number):
             reply.term = roll_call.term
             reply.attestations.extend(roll_call.attestations(end or partition.applied.position))

@@ -23,6 +23,7 @@ from trizone.cluster.key_range import ALL_KEYS, KeyRange
 from trizone.cluster.runtime.executor import BlockingExecutor
 from trizone.cluster.wire import common_pb2
 from trizone.dynamo.codec import CorruptItem
+from trizone.dynamo.regions import is_global
 from trizone.dynamo.table import Table
 from trizone.replication.effects import NOTHING, Effects
 from trizone.replication.membership import Membership
@@ -126,6 +127,8 @@ class HostedReplica:
         self._states: frozenset[ReplicaState] = frozenset()
         self.may_serve = False
         """Whether the replica `allows` SERVE, as a plain attribute for the request path."""
+        self.serves_all = False
+        """Whether it may serve and its table is not global, so that no request needs a closer look."""
         self._update_states()
 
     def allows(self, purpose: StorePurpose) -> bool:
@@ -155,6 +158,7 @@ class HostedReplica:
             states.add(ReplicaState.LOCKED)
         self._states = frozenset({ReplicaState.DROPPED} if self.dropped else states)
         self.may_serve = FORBIDDEN_BY[StorePurpose.SERVE].isdisjoint(self._states)
+        self.serves_all = self.may_serve and not is_global(self.proposals.wanted_schema)
 
     def refusal(self, reason: common_pb2.Refusal.Reason, schema_version: int = 0) -> common_pb2.Refusal:
         """Return a refusal that names the leader's node and epoch, so that the router can retry there."""
@@ -385,6 +389,7 @@ class HostedReplica:
     def want_schema(self, table: Table) -> None:
         """Record the catalog's definition of the table. A leader that has an older one writes it to the log."""
         self.proposals.want_schema(table)
+        self.serves_all = self.may_serve and not is_global(table)
         if not self.replica.log_only:
             self.store.keys.learn(table)
             self.lock_if_keyless()

@@ -12,12 +12,14 @@ from trizone.storagenode.upkeep.checkpointing import Checkpointing
 from trizone.storagenode.upkeep.expiry_guard import ExpiryGuard
 from trizone.storagenode.upkeep.halts import Halts
 from trizone.storagenode.upkeep.locking import Locking
+from trizone.storagenode.upkeep.region_start import RegionStart
 from trizone.storagenode.upkeep.repair import Repairs
 from trizone.storagenode.upkeep.restoring import restore_postponed
 from trizone.storagenode.upkeep.retry_expiry import RetryExpiry
 from trizone.storagenode.upkeep.rewinding import Rewinding
 from trizone.storagenode.upkeep.scrub import Scrub
 from trizone.storagenode.upkeep.settling import TransactionResolver
+from trizone.storagenode.upkeep.stale_items import StaleItemGuard
 from trizone.storagenode.upkeep.ttl import TimeToLive
 
 
@@ -33,12 +35,16 @@ class NodeUpkeep:
         self.settling = TransactionResolver(parts, calls)
         guard = ExpiryGuard(parts.clock, parts.topology, parts.settings.region_retention)
         self.expiry = TimeToLive(parts.clock, parts.replicas, parts.settings.ttl_sweep_interval, guard)
+        self.region_start = RegionStart(parts)
+        self.stale_items = StaleItemGuard(parts, self.region_start)
         self.halts = Halts(parts, snapshots)
         self.locking = Locking(parts, snapshots.installer, self.halts)  # of replicas that lack their encryption keys
         self.rewinding = Rewinding(parts)  # of partitions' clocks that are in the future
         self.loops = [self.scrub.run, self.scrub.run_comparing, self.settling.run, self.expiry.run, self.locking.run]
         self.loops += [self.rewinding.run, partial(restore_postponed, parts, snapshots.copier)]
         self.loops.append(RetryExpiry(parts).run)
+        if self.region_start.is_under_way:
+            self.loops.append(self.region_start.run)
         if not parts.settings.ephemeral:
             checkpointing = Checkpointing(parts, schedule)
             self.loops += [checkpointing.run_checks, checkpointing.run_syncs]

@@ -36,9 +36,9 @@ def error_of(failure: storage_pb2.Failure) -> ApiError:
     )
 
 
-def is_corruption(failure: storage_pb2.Failure) -> bool:
-    """Return whether the failure says that no replica has the data intact."""
-    return reason_of(failure.reason, failure.type, failure.message) is Reason.CORRUPT
+def may_end_any_call(failure: storage_pb2.Failure) -> bool:
+    """Return whether the failure concerns the partition, so that even a caller which expects none may meet it."""
+    return reason_of(failure.reason, failure.type, failure.message) in (Reason.CORRUPT, Reason.REFILLING)
 
 
 def failed_action(error: ApiError) -> storage_pb2.ActionResult:

@@ -274,6 +274,15 @@ def unavailable(message: str, reason: Reason | None = None) -> ApiError:
     return ApiError("ServiceUnavailable", message, status=503, reason=reason)
 
 
+def being_refilled(table: str) -> ApiError:
+    """`ServiceUnavailable` (503) for a request that would build on the stale items of a restored region."""
+    return unavailable(
+        f"This region was restored from an older copy, and table {table} is being refilled. Until then it serves no "
+        "updates, conditional writes, transactions or consistent reads; try again, or use another region",
+        Reason.REFILLING,
+    )
+
+
 OUTCOME_UNKNOWN = "The outcome is unknown: the write may have been applied."
 MAY_REPEAT = f"{OUTCOME_UNKNOWN} A retry may apply it twice."
 

@@ -39,6 +39,15 @@ def went_back(table: Table) -> bool:
     return any(table.region in entry.link.went_back for entry in receiving_regions(table))
 
 
+def awaits_comparison(table: Table, entry: RegionReplica) -> bool:
+    """Return whether this region went back, and no comparison with the entry's region has ended since.
+
+    One that held the link has exchanged all items but the undecided ones. A later generation keeps their count.
+    """
+    link = entry.link
+    return table.region in link.went_back and not (link.undecided or link.trusted)
+
+
 def with_link(table: Table, entry: RegionReplica, link: LinkRecord) -> Table:
     """Return the table with this record for the entry's region.
 
@@ -69,12 +78,12 @@ def without_tombstones(link: LinkRecord, now_ms: int, rest_ms: int = 0) -> LinkR
 def reopened(link: LinkRecord, now_ms: int) -> LinkRecord:
     """Begin a generation. Its number follows the clock, so a restored region hardly repeats one that it has lost."""
     generation = max(now_ms, link.generation + 1)
-    return replace(link, state="REFILLING", generation=generation, since_ms=link.since_ms or now_ms, undecided=())
+    return replace(link, state="REFILLING", generation=generation, since_ms=link.since_ms or now_ms)
 
 
 def after_rollback(link: LinkRecord, region: str, now_ms: int) -> LinkRecord:
     """Begin a generation because `region` went back. An operator's earlier decision did not foresee that."""
-    return reopened(replace(link, went_back=_union(link.went_back, [region]), trusted=()), now_ms)
+    return reopened(replace(link, went_back=_union(link.went_back, [region]), trusted=(), undecided=()), now_ms)
 
 
 def trusting(link: LinkRecord, regions: Iterable[str], now_ms: int) -> LinkRecord:
@@ -123,7 +132,7 @@ def _following(ours: LinkRecord, theirs: LinkRecord, region: str, now_ms: int) -
         since_ms=min(ours.since_ms or now_ms, theirs.since_ms or now_ms),
         went_back=_union(ours.went_back, theirs.went_back),
         trusted=theirs.trusted,
-        undecided=(),
+        undecided=ours.undecided if region in ours.went_back else (),
     )
     if theirs.state in ("INTACT", "HELD"):  # no generation gets that far without this side, which has forgotten it
         return after_rollback(joined, region, now_ms)

@@ -36,6 +36,8 @@ class Reason(StrEnum):
     """The table's strong consistency across regions has ended."""
     NEEDS_REFILL = "needs-refill"
     """A restored region's strong table lacks writes that only another replica can supply."""
+    REFILLING = "refilling"
+    """A restored region's global table is being refilled, and the request would build on its stale items."""
     NO_SUCH_STACK = "no-such-stack"
     """No stack has this name or id."""
     NOT_IN_CATALOG = "not-in-catalog"

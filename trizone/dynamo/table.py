@@ -158,7 +158,7 @@ class LinkRecord(Base, frozen=True):
     """Those of the two regions that have lost part of their history since the link was last intact."""
     trusted: tuple[str, ...] = ()
     undecided: tuple[tuple[str, int], ...] = ()
-    """Each region that has items which hold the link, with their number."""
+    """Each region that has items which hold the link, or held it before its present refill, with their number."""
     lacks_tombstones: bool = False
     """Whether this region deletes tombstones without waiting for the other, or has done so since then."""
     rests_until_ms: int = 0

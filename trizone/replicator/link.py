@@ -31,7 +31,7 @@ from trizone.cluster.requests.call import Call, StalePlanError
 from trizone.cluster.runtime.clock import Clock
 from trizone.cluster.wire import regions_pb2, storage_pb2
 from trizone.dynamo.errors import ApiError
-from trizone.dynamo.link_states import is_paused
+from trizone.dynamo.link_states import awaits_comparison, is_paused
 from trizone.dynamo.regions import NOT_READY, replica_of
 from trizone.dynamo.table import RegionReplica, Table
 from trizone.replicator.attesting import Attestations, RegionAttester, without_floors
@@ -55,6 +55,8 @@ BACKLOG_POLL_INTERVAL_S: Final = 1.0
 """How often the leader is polled for the backlog."""
 ROLL_CALL_INTERVAL_S: Final = 30.0
 """The roll call is repeated, because an attestation may reach the other region's disks only after the first."""
+REFILL_ROLL_CALL_INTERVAL_S: Final = 5.0
+"""The same while this region awaits its refill. Each one tells the leader that the other region still answers."""
 QUIET_RETRIES: Final = 20
 """How often a region that is not ready is asked again soon, before that counts as a failure."""
 CONFIRM_INTERVAL_S: Final = 0.25
@@ -249,7 +251,8 @@ class Link:
         self.state.is_unconfirmed |= self._term is None
         epoch = (await self._poll_backlog(table, partition)).epoch
         state = await self._host.attester.roll_call(table, entry, partition, epoch)
-        self._roll_call_at = self._host.clock.boottime() + ROLL_CALL_INTERVAL_S
+        interval_s = REFILL_ROLL_CALL_INTERVAL_S if awaits_comparison(table, entry) else ROLL_CALL_INTERVAL_S
+        self._roll_call_at = self._host.clock.boottime() + interval_s
         self.state.went_back = self.state.is_unconfirmed = state.went_back
         if state.term != self._term:
             self._term, self._delivered_position, self._confirmed_position = state.term, 0, 0

@@ -2,7 +2,7 @@
 
 import pytest
 
-from trizone.cluster.failures import error_of, failure_of, is_corruption
+from trizone.cluster.failures import error_of, failure_of, may_end_any_call
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import ApiError, corrupt, internal, may_repeat, not_upgraded, reply_trimmed
 from trizone.dynamo.reasons import Reason, reason_of
@@ -21,7 +21,10 @@ ERRORS = {error.reason: error for error in (corrupt(), reply_trimmed(), may_repe
 def test_a_reason_survives_any_message(reason):
     sent = failure_of(ApiError("InternalServerError", "Reworded.", reason=reason)).SerializeToString()
     failure = storage_pb2.Failure.FromString(sent)
-    assert (error_of(failure).reason, is_corruption(failure)) == (reason, reason is Reason.CORRUPT)
+    assert (error_of(failure).reason, may_end_any_call(failure)) == (
+        reason,
+        reason in (Reason.CORRUPT, Reason.REFILLING),
+    )
 
 
 @pytest.mark.parametrize(("reason", "message"), RELEASED)
