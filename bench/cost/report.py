@@ -7,6 +7,8 @@ from collections.abc import Iterable, Iterator, Sequence
 from bench.cost.budgets import Comparison
 from bench.cost.counts import COUNTS, Cost, Costs
 
+MARGINS_SHOWN = 5
+
 
 def cost_table(costs: Costs, others: Costs, top: int) -> Iterator[str]:
     """Yield each workload's counts and dearest functions, or how they differ from those in `others`."""
@@ -23,10 +25,11 @@ def cost_table(costs: Costs, others: Costs, top: int) -> Iterator[str]:
 
 
 def verdict(comparisons: Sequence[Comparison], python: str) -> Iterator[str]:
-    """Yield what was not compared, each count that is over its budget, and a summary."""
+    """Yield what was not compared, the smallest margins, each count that is over its budget, and a summary."""
     compared = [each for each in comparisons if each.budget is not None]
     if skipped := [each.workload for each in comparisons if each.budget is None]:
         yield f"NOT COMPARED: Python {python} has no recorded bytecodes for {', '.join(skipped)}."
+    yield from _smallest_margins(compared)
     over = [each for each in compared if each.excess]
     for each in over:
         yield (
@@ -36,6 +39,15 @@ def verdict(comparisons: Sequence[Comparison], python: str) -> Iterator[str]:
     yield f"{len(compared) - len(over)} of {len(compared)} counts are within their budgets."
     if over:
         yield "Find the cause with --compare, or add a change with its reason to bench/cost/budgets.toml."
+
+
+def _smallest_margins(compared: Sequence[Comparison]) -> Iterator[str]:
+    """Yield the counts that are within their budgets, and have the smallest share of them left."""
+    budgets = [(each, each.budget) for each in compared if each.budget and not each.excess]
+    budgets.sort(key=lambda pair: pair[0].measured / pair[1], reverse=True)
+    for each, budget in budgets[:MARGINS_SHOWN]:
+        room = budget - each.measured
+        yield f"Margin: {each.workload}.{each.count} may rise by {_number(room)}, or {room / budget:.1%} of its budget."
 
 
 def _changes(cost: Cost, other: Cost) -> dict[str, float]:

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from functools import partial
 from hashlib import blake2b
+from struct import Struct
 from typing import TYPE_CHECKING, Any, NoReturn, TypeVar
 from uuid import UUID
 
@@ -34,6 +35,7 @@ if TYPE_CHECKING:
 
 _Result = TypeVar("_Result")
 _new_hash = blake2b(digest_size=8).copy  # faster than the constructor
+_pack_length = Struct(">I").pack
 
 
 def _without_gateway(*_: object) -> NoReturn:
@@ -129,5 +131,11 @@ class RequestContext(msgspec.Struct, kw_only=True):
         """Return the bytes that identify the request, from which its operation ids are hashed."""
         if not self.invocation_id:
             return self.request_id.encode()
-        parts = (self.account, self.invocation_id, self.operation, str(self.body_crc))
-        return b"".join(len(part).to_bytes(4, "big") + part.encode() for part in parts)
+        account, invocation, name, crc = self.account, self.invocation_id, self.operation, str(self.body_crc)
+        # Each part follows its length. A loop over the parts takes half as long again, for every write.
+        return b"".join((
+            _pack_length(len(account)), account.encode(),
+            _pack_length(len(invocation)), invocation.encode(),
+            _pack_length(len(name)), name.encode(),
+            _pack_length(len(crc)), crc.encode(),
+        ))  # fmt: skip

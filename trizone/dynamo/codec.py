@@ -10,6 +10,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from struct import Struct
+from struct import error as StructError  # noqa: N812
 from typing import NamedTuple
 
 from trizone.dynamo.checksum import crc32
@@ -120,9 +121,10 @@ def open_page(rows: Iterable[tuple[bytes, bytes]], size_max: int) -> tuple[bytes
     """
     key, bodies, total, unpack = b"", [], 0, _SIZE_AND_CRC.unpack_from
     for key, stored in rows:
-        if len(stored) < _BODY:
-            raise CorruptItem(f"{len(stored)} bytes are less than a header")
-        size, expected = unpack(stored)
+        try:
+            size, expected = unpack(stored)
+        except StructError:
+            raise CorruptItem(f"{len(stored)} bytes are less than a header") from None
         body = stored[_BODY:]
         if crc32(body, crc32(key[1:] + stored[:_CRC_AT])) != expected:
             raise CorruptItem(f"checksum mismatch in {len(stored)} bytes")

@@ -116,9 +116,12 @@ class OperationIds:
         """
         if self._rewound_from or stamp_ms < self._generation_ends_ms - 2 * GENERATION_MS:
             self._follow_rewind(stamp_ms // GENERATION_MS)
-        current, buckets, first = self._current, self._current.buckets, self._current.first_position
+        if stamp_ms >= self._generation_ends_ms:
+            self._begin(stamp_ms, positions[0])
+        current = self._current
+        buckets, first = current.buckets, current.first_position
         for operation_id, position in zip(ids, positions, strict=True):
-            if stamp_ms >= self._generation_ends_ms or current.count >= IDS_PER_GENERATION_MAX:
+            if current.count >= IDS_PER_GENERATION_MAX:
                 self._begin(stamp_ms, position)
                 current, buckets, first = self._current, self._current.buckets, position
             slot = _pack(operation_id, position - first)

@@ -141,3 +141,14 @@ def test_bytecodes_are_counted_for_each_call_also_below_an_ignored_module():
         return counter.by_function()["colorsys:rgb_to_yiq"]
 
     assert counted(100) == 100 * counted(1) > 1_000
+
+
+def test_the_check_names_the_smallest_margins_first(check):
+    _, output = check(put_costs(syncs=1_010, writes=1_019, messages=1_021, bytecodes=500))
+    margins = [line for line in output.splitlines() if line.startswith("Margin: ")]
+    assert margins[:2] == [
+        "Margin: put.writes may rise by 1, or 0.1% of its budget.",
+        "Margin: put.syncs may rise by 10, or 1.0% of its budget.",
+    ]
+    assert len(margins) == 5
+    assert not [line for line in margins if "put.messages " in line or "put.bytecodes " in line]
