@@ -132,7 +132,7 @@ spec:
           labels: { severity: page }
           annotations:
             summary: "{{ $value }} partitions of {{ $labels.region }} have no leader that serves"
-            runbook_url: '{{ or $externalLabels.runbook "docs/using/troubleshooting.md" }}#trizonepartitionwithoutleader'
+            runbook_url: '{{ or $externalLabels.runbook "docs/using/alerts.md" }}#trizonepartitionwithoutleader'
         - alert: TrizoneNoRouter
           expr: >-
             last_over_time(region:trizone_routers:count[1d]) unless region:trizone_routers:count
@@ -141,7 +141,7 @@ spec:
           labels: { severity: page }
           annotations:
             summary: "No router answers{{ with $labels.region }} in {{ . }}{{ end }}: clients cannot connect"
-            runbook_url: '{{ or $externalLabels.runbook "docs/using/troubleshooting.md" }}#trizonenorouter'
+            runbook_url: '{{ or $externalLabels.runbook "docs/using/alerts.md" }}#trizonenorouter'
         - alert: TrizoneErrorBudgetBurnsFast
           expr: >-
             region:trizone_errors:rate5m / region:trizone_requests:rate5m > 14.4 * 0.0001
@@ -150,7 +150,7 @@ spec:
           labels: { severity: page }
           annotations:
             summary: "{{ with $labels.region }}{{ . }}: {{ end }}Two per cent of a month's errors (99.99 % availability) happened within an hour"
-            runbook_url: '{{ or $externalLabels.runbook "docs/using/troubleshooting.md" }}#trizoneerrorbudgetburnsfast'
+            runbook_url: '{{ or $externalLabels.runbook "docs/using/alerts.md" }}#trizoneerrorbudgetburnsfast'
         - alert: TrizoneErrorBudgetBurnsSlowly
           expr: >-
             sum_over_time(region:trizone_errors:rate5m[30m]) / sum_over_time(region:trizone_requests:rate5m[30m]) > 6 * 0.0001
@@ -159,7 +159,7 @@ spec:
           labels: { severity: ticket }
           annotations:
             summary: "{{ with $labels.region }}{{ . }}: {{ end }}Five per cent of a month's errors (99.99 % availability) happened within six hours"
-            runbook_url: '{{ or $externalLabels.runbook "docs/using/troubleshooting.md" }}#trizoneerrorbudgetburnsslowly'
+            runbook_url: '{{ or $externalLabels.runbook "docs/using/alerts.md" }}#trizoneerrorbudgetburnsslowly'
         - alert: TrizoneRequestsSlow
           expr: >-
             histogram_quantile(0.99, sum by (region, le) (
@@ -168,7 +168,7 @@ spec:
           labels: { severity: ticket }
           annotations:
             summary: "{{ with $labels.region }}{{ . }}: {{ end }}One request in a hundred takes longer than {{ $value | humanizeDuration }}"
-            runbook_url: '{{ or $externalLabels.runbook "docs/using/troubleshooting.md" }}#trizonerequestsslow'
+            runbook_url: '{{ or $externalLabels.runbook "docs/using/alerts.md" }}#trizonerequestsslow'
         - alert: TrizoneOverloaded
           expr: >-
             (sum by (instance) (rate(trizone_router_overload_refusals_total[2m])) > 0)
@@ -177,14 +177,14 @@ spec:
           labels: { severity: page }
           annotations:
             summary: "{{ with $labels.region }}{{ . }}: {{ end }}Router {{ $labels.name }} refuses requests for overload"
-            runbook_url: '{{ or $externalLabels.runbook "docs/using/troubleshooting.md" }}#trizoneoverloaded'
+            runbook_url: '{{ or $externalLabels.runbook "docs/using/alerts.md" }}#trizoneoverloaded'
         - alert: TrizoneRouterDown
           expr: instance:trizone:down{job="router"}
           for: 1m
           labels: { severity: ticket }
           annotations:
             summary: "{{ with $labels.region }}{{ . }}: {{ end }}Router {{ $labels.name }} does not answer"
-            runbook_url: '{{ or $externalLabels.runbook "docs/using/troubleshooting.md" }}#trizonerouterdown'
+            runbook_url: '{{ or $externalLabels.runbook "docs/using/alerts.md" }}#trizonerouterdown'
         - alert: TrizoneSignaturesRefused
           expr: >-
             sum by (region, error) (
@@ -193,7 +193,7 @@ spec:
           labels: { severity: ticket }
           annotations:
             summary: "{{ with $labels.region }}{{ . }}: {{ end }}{{ $value | humanize }} requests a second are refused with {{ $labels.error }}"
-            runbook_url: '{{ or $externalLabels.runbook "docs/using/troubleshooting.md" }}#trizonesignaturesrefused'
+            runbook_url: '{{ or $externalLabels.runbook "docs/using/alerts.md" }}#trizonesignaturesrefused'
 
     - name: trizone-replicas
       rules:
@@ -210,7 +210,7 @@ spec:
           labels: { severity: page }
           annotations:
             summary: "{{ if $labels.name }}Storage node {{ $labels.name }} in {{ $labels.zone }} of {{ $labels.region }} does{{ else }}{{ $value }} storage nodes of {{ $labels.region }} do{{ end }} not report: one more in another zone may stop partitions"
-            runbook_url: '{{ or $externalLabels.runbook "docs/using/troubleshooting.md" }}#trizonenodemissing'
+            runbook_url: '{{ or $externalLabels.runbook "docs/using/alerts.md" }}#trizonenodemissing'
         - alert: TrizoneReplicaMissing
           expr: >-
             (3 * region:trizone_partitions:last1d
@@ -220,7 +220,7 @@ spec:
           labels: { severity: page }
           annotations:
             summary: "{{ $value }} replicas of {{ $labels.region }} are nowhere"
-            runbook_url: '{{ or $externalLabels.runbook "docs/using/troubleshooting.md" }}#trizonereplicamissing'
+            runbook_url: '{{ or $externalLabels.runbook "docs/using/alerts.md" }}#trizonereplicamissing'
         - alert: TrizonePartitionDegraded
           expr: >-
             max by (region) (trizone_autoadmin_partitions_degraded
@@ -229,7 +229,7 @@ spec:
           labels: { severity: ticket }
           annotations:
             summary: "{{ with $labels.region }}{{ . }}: {{ end }}{{ $value }} partitions want a replica on a live node"
-            runbook_url: '{{ or $externalLabels.runbook "docs/using/troubleshooting.md" }}#trizonepartitiondegraded'
+            runbook_url: '{{ or $externalLabels.runbook "docs/using/alerts.md" }}#trizonepartitiondegraded'
         - alert: TrizoneZoneShared
           expr: >-
             max by (region) (trizone_autoadmin_partitions_sharing_zone
@@ -238,7 +238,7 @@ spec:
           labels: { severity: ticket }
           annotations:
             summary: "{{ with $labels.region }}{{ . }}: {{ end }}{{ $value }} partitions have two replicas in one zone, as another zone has no node left"
-            runbook_url: '{{ or $externalLabels.runbook "docs/using/troubleshooting.md" }}#trizonezoneshared'
+            runbook_url: '{{ or $externalLabels.runbook "docs/using/alerts.md" }}#trizonezoneshared'
         - alert: TrizoneRebuildTakesLong
           expr: >-
             (trizone_storagenode_replicas_without_state > 0)
@@ -247,7 +247,7 @@ spec:
           labels: { severity: ticket }
           annotations:
             summary: "{{ with $labels.region }}{{ . }}: {{ end }}{{ $value }} replicas on {{ $labels.name }} wait for a snapshot"
-            runbook_url: '{{ or $externalLabels.runbook "docs/using/troubleshooting.md" }}#trizonerebuildtakeslong'
+            runbook_url: '{{ or $externalLabels.runbook "docs/using/alerts.md" }}#trizonerebuildtakeslong'
         - alert: TrizoneReplicationLag
           expr: >-
             (max by (region, table, index, partition)
@@ -259,7 +259,7 @@ spec:
           labels: { severity: ticket }
           annotations:
             summary: "{{ with $labels.region }}{{ . }}: {{ end }}Partition {{ $labels.partition }} of {{ $labels.table }} lacks {{ $value }} entries on {{ $labels.name }}"
-            runbook_url: '{{ or $externalLabels.runbook "docs/using/troubleshooting.md" }}#trizonereplicationlag'
+            runbook_url: '{{ or $externalLabels.runbook "docs/using/alerts.md" }}#trizonereplicationlag'
         - alert: TrizoneApplyLag
           expr: >-
             (trizone_storagenode_apply_lag_positions > 10000)
@@ -268,7 +268,7 @@ spec:
           labels: { severity: ticket }
           annotations:
             summary: "{{ with $labels.region }}{{ . }}: {{ end }}{{ $labels.name }} has not applied {{ $value }} entries of its log"
-            runbook_url: '{{ or $externalLabels.runbook "docs/using/troubleshooting.md" }}#trizoneapplylag'
+            runbook_url: '{{ or $externalLabels.runbook "docs/using/alerts.md" }}#trizoneapplylag'
         # Restarts move leaders on purpose. `for` is longer than the window, so a single burst never fires.
         - alert: TrizoneLeadersMove
           expr: >-
@@ -280,7 +280,7 @@ spec:
           labels: { severity: ticket }
           annotations:
             summary: "{{ with $labels.region }}{{ . }}: {{ end }}Leaders changed {{ $value | humanize }} times in ten minutes"
-            runbook_url: '{{ or $externalLabels.runbook "docs/using/troubleshooting.md" }}#trizoneleadersmove'
+            runbook_url: '{{ or $externalLabels.runbook "docs/using/alerts.md" }}#trizoneleadersmove'
         - alert: TrizoneScrubMismatch
           expr: >-
             (increase(trizone_storagenode_scrub_mismatches_total[15m]) > 0)
@@ -288,7 +288,7 @@ spec:
           labels: { severity: ticket }
           annotations:
             summary: "{{ with $labels.region }}{{ . }}: {{ end }}The scrub on {{ $labels.name }} found rows that are not what was written ({{ $labels.kind }})"
-            runbook_url: '{{ or $externalLabels.runbook "docs/using/troubleshooting.md" }}#trizonescrubmismatch'
+            runbook_url: '{{ or $externalLabels.runbook "docs/using/alerts.md" }}#trizonescrubmismatch'
         - alert: TrizoneReplicaBeyondRepair
           expr: >-
             (trizone_storagenode_replicas_beyond_repair > 0)
@@ -296,7 +296,7 @@ spec:
           labels: { severity: page }
           annotations:
             summary: "{{ with $labels.region }}{{ . }}: {{ end }}{{ $value }} replicas on {{ $labels.name }} are damaged, and no other one is whole"
-            runbook_url: '{{ or $externalLabels.runbook "docs/using/troubleshooting.md" }}#trizonereplicabeyondrepair'
+            runbook_url: '{{ or $externalLabels.runbook "docs/using/alerts.md" }}#trizonereplicabeyondrepair'
         - alert: TrizoneUnforeseenError
           expr: >-
             min by (region, table, index, partition, work)
@@ -305,7 +305,7 @@ spec:
           labels: { severity: page }
           annotations:
             summary: "{{ with $labels.region }}{{ . }}: {{ end }}Table {{ $labels.table }}{{ with $labels.index }}/{{ . }}{{ end }} has an unforeseen error in {{ $labels.work }} at position {{ $value | printf `%.0f` }} of partition {{ $labels.partition }}"
-            runbook_url: '{{ or $externalLabels.runbook "docs/using/troubleshooting.md" }}#trizoneunforeseenerror'
+            runbook_url: '{{ or $externalLabels.runbook "docs/using/alerts.md" }}#trizoneunforeseenerror'
         - alert: TrizoneReplicaNotWorking
           expr: >-
             (trizone_storagenode_replicas_not_working > 0)
@@ -314,7 +314,7 @@ spec:
           labels: { severity: ticket }
           annotations:
             summary: "{{ with $labels.region }}{{ . }}: {{ end }}{{ $value }} replicas on {{ $labels.name }} are {{ $labels.state }}"
-            runbook_url: '{{ or $externalLabels.runbook "docs/using/troubleshooting.md" }}#trizonereplicanotworking'
+            runbook_url: '{{ or $externalLabels.runbook "docs/using/alerts.md" }}#trizonereplicanotworking'
         - alert: TrizoneNodeDataUnusable
           expr: >-
             (trizone_autoadmin_nodes_failed > 0 and on (instance) trizone_autoadmin_leads == 1)
@@ -322,7 +322,7 @@ spec:
           labels: { severity: page }
           annotations:
             summary: "{{ with $labels.region }}{{ . }}: {{ end }}{{ $value }} processes have stopped because of their data; trizone status has the remedy"
-            runbook_url: '{{ or $externalLabels.runbook "docs/using/troubleshooting.md" }}#trizonenodedataunusable'
+            runbook_url: '{{ or $externalLabels.runbook "docs/using/alerts.md" }}#trizonenodedataunusable'
         - alert: TrizoneIndexLag
           expr: >-
             max by (region, table, index)
@@ -331,7 +331,7 @@ spec:
           labels: { severity: ticket }
           annotations:
             summary: "{{ with $labels.region }}{{ . }}: {{ end }}Index {{ $labels.index }} of {{ $labels.table }} is {{ $value | humanizeDuration }} behind"
-            runbook_url: '{{ or $externalLabels.runbook "docs/using/troubleshooting.md" }}#trizoneindexlag'
+            runbook_url: '{{ or $externalLabels.runbook "docs/using/alerts.md" }}#trizoneindexlag'
 
     - name: trizone-nodes
       rules:
@@ -347,7 +347,7 @@ spec:
           labels: { severity: ticket }
           annotations:
             summary: "{{ with $labels.region }}{{ . }}: {{ end }}The disk of {{ $labels.name }} is nearly full, or will be within four hours"
-            runbook_url: '{{ or $externalLabels.runbook "docs/using/troubleshooting.md" }}#trizonedisknearlyfull'
+            runbook_url: '{{ or $externalLabels.runbook "docs/using/alerts.md" }}#trizonedisknearlyfull'
         - alert: TrizoneWritesRefused
           expr: >-
             (trizone_storagenode_disk_short_of_space == 1)
@@ -356,7 +356,7 @@ spec:
           labels: { severity: page }
           annotations:
             summary: "{{ with $labels.region }}{{ . }}: {{ end }}{{ $labels.name }} refuses writes that grow the data: its disk, or its log, is full"
-            runbook_url: '{{ or $externalLabels.runbook "docs/using/troubleshooting.md" }}#trizonewritesrefused'
+            runbook_url: '{{ or $externalLabels.runbook "docs/using/alerts.md" }}#trizonewritesrefused'
         - alert: TrizoneLogDoesNotShrink
           expr: >-
             (trizone_storagenode_log_size_bytes / trizone_storagenode_log_size_bytes_max > 0.75)
@@ -365,7 +365,7 @@ spec:
           labels: { severity: ticket }
           annotations:
             summary: "{{ with $labels.region }}{{ . }}: {{ end }}The log of {{ $labels.name }} has {{ $value | humanizePercentage }} of its bound"
-            runbook_url: '{{ or $externalLabels.runbook "docs/using/troubleshooting.md" }}#trizonelogdoesnotshrink'
+            runbook_url: '{{ or $externalLabels.runbook "docs/using/alerts.md" }}#trizonelogdoesnotshrink'
         - alert: TrizoneDiskHangs
           expr: >-
             (trizone_storagenode_flush_age_seconds > 10)
@@ -374,7 +374,7 @@ spec:
           labels: { severity: page }
           annotations:
             summary: "{{ with $labels.region }}{{ . }}: {{ end }}The disk of {{ $labels.name }} has not answered for {{ $value | humanizeDuration }}: check it, or replace the node"
-            runbook_url: '{{ or $externalLabels.runbook "docs/using/troubleshooting.md" }}#trizonediskhangs'
+            runbook_url: '{{ or $externalLabels.runbook "docs/using/alerts.md" }}#trizonediskhangs'
         - alert: TrizoneNodeImpaired
           expr: >-
             (trizone_storagenode_impaired{reason!="no-space"} == 1)
@@ -383,14 +383,14 @@ spec:
           labels: { severity: ticket }
           annotations:
             summary: '{{ with $labels.region }}{{ . }}: {{ end }}{{ $labels.name }} is impaired ({{ $labels.reason }}): check its {{ if eq $labels.reason "slow-process" }}CPU and memory{{ else if eq $labels.reason "slow-network" }}network{{ else }}disk{{ end }}, or drain it'
-            runbook_url: '{{ or $externalLabels.runbook "docs/using/troubleshooting.md" }}#trizonenodeimpaired'
+            runbook_url: '{{ or $externalLabels.runbook "docs/using/alerts.md" }}#trizonenodeimpaired'
         - alert: TrizoneLinkBroken
           expr: link:trizone:broken
           for: 1m
           labels: { severity: ticket }
           annotations:
             summary: "{{ with $labels.region }}{{ . }}: {{ end }}{{ $labels.source }} does not reach {{ $labels.target }}: check the network between them"
-            runbook_url: '{{ or $externalLabels.runbook "docs/using/troubleshooting.md" }}#trizonelinkbroken'
+            runbook_url: '{{ or $externalLabels.runbook "docs/using/alerts.md" }}#trizonelinkbroken'
         - alert: TrizoneFlushSlow
           expr: >-
             (histogram_quantile(0.99, sum by (le, instance) (rate(trizone_storagenode_flush_seconds_bucket[5m]))) > 0.25)
@@ -399,7 +399,7 @@ spec:
           labels: { severity: ticket }
           annotations:
             summary: "{{ with $labels.region }}{{ . }}: {{ end }}The disk of {{ $labels.name }} takes {{ $value | humanizeDuration }} to sync a batch of the log"
-            runbook_url: '{{ or $externalLabels.runbook "docs/using/troubleshooting.md" }}#trizoneflushslow'
+            runbook_url: '{{ or $externalLabels.runbook "docs/using/alerts.md" }}#trizoneflushslow'
         - alert: TrizoneLoopDelayed
           expr: >-
             (max_over_time(trizone_loop_delay_seconds_max[5m]) > 0.5)
@@ -408,7 +408,7 @@ spec:
           labels: { severity: ticket }
           annotations:
             summary: "{{ with $labels.region }}{{ . }}: {{ end }}{{ $labels.job }} {{ $labels.name }} is too busy: its event loop was {{ $value | humanizeDuration }} late"
-            runbook_url: '{{ or $externalLabels.runbook "docs/using/troubleshooting.md" }}#trizoneloopdelayed'
+            runbook_url: '{{ or $externalLabels.runbook "docs/using/alerts.md" }}#trizoneloopdelayed'
         - alert: TrizoneProcessRestarts
           expr: >-
             (changes(process_start_time_seconds{job=~"router|storagenode|autoadmin|replicator"}[15m]) > 2)
@@ -416,7 +416,7 @@ spec:
           labels: { severity: ticket }
           annotations:
             summary: "{{ with $labels.region }}{{ . }}: {{ end }}{{ $labels.job }} {{ $labels.name }} was started {{ $value }} times in 15 minutes"
-            runbook_url: '{{ or $externalLabels.runbook "docs/using/troubleshooting.md" }}#trizoneprocessrestarts'
+            runbook_url: '{{ or $externalLabels.runbook "docs/using/alerts.md" }}#trizoneprocessrestarts'
         # Certificates are usually issued together, so there is one alert for all processes.
         - alert: TrizoneCertificateDue
           expr: >-
@@ -427,7 +427,7 @@ spec:
           labels: { severity: ticket }
           annotations:
             summary: "{{ with $labels.region }}{{ . }}: {{ end }}The {{ $labels.use }} certificate of {{ $value }} of the processes is due for renewal"
-            runbook_url: '{{ or $externalLabels.runbook "docs/using/troubleshooting.md" }}#trizonecertificatedue'
+            runbook_url: '{{ or $externalLabels.runbook "docs/using/alerts.md" }}#trizonecertificatedue'
         # Pages once four fifths of the time for the renewal have passed.
         - alert: TrizoneCertificateExpires
           expr: >-
@@ -440,21 +440,21 @@ spec:
           labels: { severity: page }
           annotations:
             summary: "{{ with $labels.region }}{{ . }}: {{ end }}The {{ $labels.use }} certificate of {{ $value }} of the processes is about to expire, or has expired"
-            runbook_url: '{{ or $externalLabels.runbook "docs/using/troubleshooting.md" }}#trizonecertificateexpires'
+            runbook_url: '{{ or $externalLabels.runbook "docs/using/alerts.md" }}#trizonecertificateexpires'
         - alert: TrizoneClockWrong
           expr: trizone_clock_offset_seconds > 2 or trizone_clock_offset_seconds < -2
           for: 1m
           labels: { severity: ticket }
           annotations:
             summary: "The clock of {{ $labels.process }} is {{ $value | humanizeDuration }} off the time of {{ $labels.region }}"
-            runbook_url: '{{ or $externalLabels.runbook "docs/using/troubleshooting.md" }}#trizoneclockwrong'
+            runbook_url: '{{ or $externalLabels.runbook "docs/using/alerts.md" }}#trizoneclockwrong'
         - alert: TrizoneNoAgreedTime
           expr: sum by (region) (trizone_clock_deletions_waiting) > 0
           for: 5m
           labels: { severity: page }
           annotations:
             summary: "{{ $value }} processes of {{ $labels.region }} find no two zones that agree on the time, so deletions wait"
-            runbook_url: '{{ or $externalLabels.runbook "docs/using/troubleshooting.md" }}#trizonenoagreedtime'
+            runbook_url: '{{ or $externalLabels.runbook "docs/using/alerts.md" }}#trizonenoagreedtime'
 
     - name: trizone-control
       rules:
@@ -466,7 +466,7 @@ spec:
           labels: { severity: ticket }
           annotations:
             summary: "{{ with $labels.region }}{{ . }}: {{ end }}No member of auto-admin leads: tables cannot be changed and nothing is repaired; reads and writes go on"
-            runbook_url: '{{ or $externalLabels.runbook "docs/using/troubleshooting.md" }}#trizoneautoadminwithoutleader'
+            runbook_url: '{{ or $externalLabels.runbook "docs/using/alerts.md" }}#trizoneautoadminwithoutleader'
         # Compares with the version of a minute ago, because scrapes differ in time and repairs change the catalog often.
         - alert: TrizoneCatalogBehind
           expr: >-
@@ -479,7 +479,7 @@ spec:
           labels: { severity: ticket }
           annotations:
             summary: "{{ with $labels.region }}{{ . }}: {{ end }}{{ $labels.job }} {{ $labels.name }} does not follow changes of tables and placement"
-            runbook_url: '{{ or $externalLabels.runbook "docs/using/troubleshooting.md" }}#trizonecatalogbehind'
+            runbook_url: '{{ or $externalLabels.runbook "docs/using/alerts.md" }}#trizonecatalogbehind'
         - alert: TrizoneArchiveLag
           expr: >-
             max by (region) (trizone_autoadmin_archive_lag_seconds
@@ -488,7 +488,7 @@ spec:
           labels: { severity: ticket }
           annotations:
             summary: "{{ with $labels.region }}{{ . }}: {{ end }}The archive is {{ $value | humanizeDuration }} behind"
-            runbook_url: '{{ or $externalLabels.runbook "docs/using/troubleshooting.md" }}#trizonearchivelag'
+            runbook_url: '{{ or $externalLabels.runbook "docs/using/alerts.md" }}#trizonearchivelag'
         - alert: TrizoneBackupOverdue
           expr: >-
             max by (region) ((trizone_autoadmin_backup_age_seconds > trizone_autoadmin_backup_max_age_seconds)
@@ -497,7 +497,7 @@ spec:
           labels: { severity: ticket }
           annotations:
             summary: "{{ with $labels.region }}{{ . }}: {{ end }}No scheduled backup for {{ $value | humanizeDuration }}"
-            runbook_url: '{{ or $externalLabels.runbook "docs/using/troubleshooting.md" }}#trizonebackupoverdue'
+            runbook_url: '{{ or $externalLabels.runbook "docs/using/alerts.md" }}#trizonebackupoverdue'
         - alert: TrizoneArchiveDamaged
           expr: >-
             max by (region) (trizone_autoadmin_archive_damaged_objects
@@ -506,7 +506,7 @@ spec:
           labels: { severity: ticket }
           annotations:
             summary: "{{ with $labels.region }}{{ . }}: {{ end }}{{ $value }} objects in the archive are damaged"
-            runbook_url: '{{ or $externalLabels.runbook "docs/using/troubleshooting.md" }}#trizonearchivedamaged'
+            runbook_url: '{{ or $externalLabels.runbook "docs/using/alerts.md" }}#trizonearchivedamaged'
         - alert: TrizoneArchiveFailing
           expr: >-
             (trizone_autoadmin_archive_problems > 0)
@@ -515,7 +515,7 @@ spec:
           labels: { severity: ticket }
           annotations:
             summary: "{{ with $labels.region }}{{ . }}: {{ end }}The archive is missing, full, incomplete or not shared: backups or restores can fail"
-            runbook_url: '{{ or $externalLabels.runbook "docs/using/troubleshooting.md" }}#trizonearchivefailing'
+            runbook_url: '{{ or $externalLabels.runbook "docs/using/alerts.md" }}#trizonearchivefailing'
 
     - name: trizone-encryption
       rules:
@@ -527,7 +527,7 @@ spec:
           labels: { severity: page }
           annotations:
             summary: "{{ with $labels.region }}{{ . }}: {{ end }}The key service refuses the key of {{ $value }} tables"
-            runbook_url: '{{ or $externalLabels.runbook "docs/using/troubleshooting.md" }}#trizonetablelocked'
+            runbook_url: '{{ or $externalLabels.runbook "docs/using/alerts.md" }}#trizonetablelocked'
         - alert: TrizoneKeyServiceFailing
           expr: >-
             (trizone_autoadmin_key_service_problem > 0)
@@ -536,7 +536,7 @@ spec:
           labels: { severity: page }
           annotations:
             summary: "{{ with $labels.region }}{{ . }}: {{ end }}The key service is unreachable: a storage node that restarts cannot read its tables"
-            runbook_url: '{{ or $externalLabels.runbook "docs/using/troubleshooting.md" }}#trizonekeyservicefailing'
+            runbook_url: '{{ or $externalLabels.runbook "docs/using/alerts.md" }}#trizonekeyservicefailing'
 
     - name: trizone-regions
       rules:
@@ -546,7 +546,7 @@ spec:
           labels: { severity: ticket }
           annotations:
             summary: "{{ $labels.receiving_region }} is {{ $value | humanizeDuration }} behind in {{ $labels.table }}"
-            runbook_url: '{{ or $externalLabels.runbook "docs/using/troubleshooting.md" }}#trizoneregionlag'
+            runbook_url: '{{ or $externalLabels.runbook "docs/using/alerts.md" }}#trizoneregionlag'
         # A page, because a lost region may have taken its own Prometheus with it.
         - alert: TrizoneRegionUnreachable
           expr: max by (receiving_region) (trizone_region_unreachable) > 0
@@ -554,7 +554,7 @@ spec:
           labels: { severity: page }
           annotations:
             summary: "The replicators of {{ $labels.receiving_region }} do not answer"
-            runbook_url: '{{ or $externalLabels.runbook "docs/using/troubleshooting.md" }}#trizoneregionunreachable'
+            runbook_url: '{{ or $externalLabels.runbook "docs/using/alerts.md" }}#trizoneregionunreachable'
         # A refill that takes long shows in TrizoneRegionLag.
         - alert: TrizoneRegionLinkDown
           expr: max by (table, receiving_region, state) (trizone_region_link_state{state!="refilling"}) > 0
@@ -562,14 +562,14 @@ spec:
           labels: { severity: page }
           annotations:
             summary: "The link of {{ $labels.table }} to {{ $labels.receiving_region }} is {{ $labels.state }}"
-            runbook_url: '{{ or $externalLabels.runbook "docs/using/troubleshooting.md" }}#trizoneregionlinkdown'
+            runbook_url: '{{ or $externalLabels.runbook "docs/using/alerts.md" }}#trizoneregionlinkdown'
         - alert: TrizoneRegionClockAhead
           expr: max by (table, receiving_region) (trizone_region_parked) > 0
           for: 2m
           labels: { severity: page }
           annotations:
             summary: "{{ $labels.receiving_region }} takes no changes of {{ $labels.table }}: clocks differ by more than a minute"
-            runbook_url: '{{ or $externalLabels.runbook "docs/using/troubleshooting.md" }}#trizoneregionclockahead'
+            runbook_url: '{{ or $externalLabels.runbook "docs/using/alerts.md" }}#trizoneregionclockahead'
         # A standby replicator reports no leader, so this also fires if no replicator runs the journal.
         - alert: TrizoneStrongTableUnavailable
           expr: >-
@@ -579,14 +579,14 @@ spec:
           labels: { severity: page }
           annotations:
             summary: "{{ $labels.region }} cannot serve or vote for the strong table {{ $labels.table }}"
-            runbook_url: '{{ or $externalLabels.runbook "docs/using/troubleshooting.md" }}#trizonestrongtableunavailable'
+            runbook_url: '{{ or $externalLabels.runbook "docs/using/alerts.md" }}#trizonestrongtableunavailable'
         - alert: TrizoneStrongTableRegionSilent
           expr: max by (region, table) (trizone_journal_silent_regions) > 0
           for: 5m
           labels: { severity: ticket }
           annotations:
             summary: "{{ with $labels.region }}Seen from {{ . }}: {{ end }}A region of {{ $labels.table }} does not answer: the loss of another would stop the table"
-            runbook_url: '{{ or $externalLabels.runbook "docs/using/troubleshooting.md" }}#trizonestrongtableregionsilent'
+            runbook_url: '{{ or $externalLabels.runbook "docs/using/alerts.md" }}#trizonestrongtableregionsilent'
         - alert: TrizoneJournalGrows
           expr: >-
             max by (region, table) (trizone_journal_kept_entries) > 1000
@@ -595,7 +595,7 @@ spec:
           labels: { severity: ticket }
           annotations:
             summary: "The journal of {{ $labels.table }} keeps growing in {{ $labels.region }}"
-            runbook_url: '{{ or $externalLabels.runbook "docs/using/troubleshooting.md" }}#trizonejournalgrows'
+            runbook_url: '{{ or $externalLabels.runbook "docs/using/alerts.md" }}#trizonejournalgrows'
 
     - name: trizone-triggers
       rules:
@@ -607,7 +607,7 @@ spec:
           labels: { severity: ticket }
           annotations:
             summary: "{{ with $labels.region }}{{ . }}: {{ end }}{{ $labels.target }} is {{ $value | humanizeDuration }} behind the changes of {{ $labels.table }}"
-            runbook_url: '{{ or $externalLabels.runbook "docs/using/troubleshooting.md" }}#trizonetriggerlag'
+            runbook_url: '{{ or $externalLabels.runbook "docs/using/alerts.md" }}#trizonetriggerlag'
         - alert: TrizoneTriggerDropsRecords
           expr: >-
             sum by (region, kind, table, target, mapping) (increase(trizone_router_trigger_failures_total[15m])
@@ -615,7 +615,7 @@ spec:
           labels: { severity: ticket }
           annotations:
             summary: "{{ with $labels.region }}{{ . }}: {{ end }}Changes of {{ $labels.table }} were given up and will not reach {{ $labels.target }}"
-            runbook_url: '{{ or $externalLabels.runbook "docs/using/troubleshooting.md" }}#trizonetriggerdropsrecords'
+            runbook_url: '{{ or $externalLabels.runbook "docs/using/alerts.md" }}#trizonetriggerdropsrecords'
         # Only an owner reports lag, so a mapping without one needs its own alert.
         - alert: TrizoneTriggerUnowned
           expr: >-
@@ -625,4 +625,4 @@ spec:
           labels: { severity: ticket }
           annotations:
             summary: "No router of {{ $labels.region }} delivers {{ $value }} of its {{ $labels.kind }} triggers"
-            runbook_url: '{{ or $externalLabels.runbook "docs/using/troubleshooting.md" }}#trizonetriggerunowned'
+            runbook_url: '{{ or $externalLabels.runbook "docs/using/alerts.md" }}#trizonetriggerunowned'

@@ -4,7 +4,7 @@ global:
   scrape_interval: 5s
   evaluation_interval: 5s
   external_labels:
-    runbook: https://docs.example.com/using/troubleshooting.html # where you publish `make docs`
+    runbook: https://docs.example.com/using/alerts.html # where you publish `make docs`
 
 rule_files: [trizone.rules.yml]
 

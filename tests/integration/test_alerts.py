@@ -74,11 +74,13 @@ def test_an_alert_that_never_or_always_fires_is_found(rule, tmp_path):
         assert f"alertname: {rule['alert']}" in run_only([rule | {"expr": expression}], tmp_path).stderr, expression
 
 
-def test_every_alert_has_both_tests_and_a_section_of_the_troubleshooting_guide() -> None:
+def test_every_alert_has_both_tests_and_a_section_of_the_manual() -> None:
     tested = re.findall(r"- name: (\w+) (fires|stays silent)", TESTS.read_text())
     assert tested == [(alert, outcome) for alert in ALERTS for outcome in ("fires", "stays silent")]
-    guide = (ROOT / "docs/using/troubleshooting.md").read_text()
-    sections = re.findall(r"^### (\w+)$", guide, re.MULTILINE)
+    guide = (ROOT / "docs/using/alerts.md").read_text()
+    sections = re.findall(r"^## (\w+)$", guide, re.MULTILINE)
     assert sections == ALERTS
+    former_runbook = (ROOT / "docs/using/troubleshooting.md").read_text()  # installed settings still name it
+    assert re.findall(r'<a id="(\w+)">', former_runbook) == [alert.lower() for alert in ALERTS]
     for alert in ALERTS:
         assert f"runbook_url: https://docs.example.com/runbook#{alert.lower()}\n" in TESTS.read_text()

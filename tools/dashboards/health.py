@@ -88,7 +88,7 @@ SERVED = (
     ),
     Stat(
         "Firing alerts",
-        "Most alerts wait for minutes before they fire. The troubleshooting page explains each.",
+        "Most alerts wait for minutes before they fire. The page of alerts explains each.",
         or_unknown(
             '2 * group by (region, alertname) (ALERTS{alertname=~"Trizone.*",alertstate="firing",severity="page"})'
             ' or group by (region, alertname) (ALERTS{alertname=~"Trizone.*",alertstate="firing"})'

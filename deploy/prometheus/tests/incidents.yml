@@ -17,25 +17,25 @@ tests:
           - exp_labels: { severity: page, region: us-east-1 }
             exp_annotations:
               summary: "No router answers in us-east-1: clients cannot connect"
-              runbook_url: docs/using/troubleshooting.md#trizonenorouter
+              runbook_url: docs/using/alerts.md#trizonenorouter
       - eval_time: 65m
         alertname: TrizoneNoRouter
         exp_alerts:
           - exp_labels: { severity: page, region: us-east-1 }
             exp_annotations:
               summary: "No router answers in us-east-1: clients cannot connect"
-              runbook_url: docs/using/troubleshooting.md#trizonenorouter
+              runbook_url: docs/using/alerts.md#trizonenorouter
       - eval_time: 20m
         alertname: TrizoneRouterDown
         exp_alerts:
           - exp_labels: { severity: ticket, job: router, instance: r1, name: "r1", region: us-east-1 }
             exp_annotations:
               summary: "us-east-1: Router r1 does not answer"
-              runbook_url: docs/using/troubleshooting.md#trizonerouterdown
+              runbook_url: docs/using/alerts.md#trizonerouterdown
           - exp_labels: { severity: ticket, job: router, instance: r2, name: "r2", region: us-east-1 }
             exp_annotations:
               summary: "us-east-1: Router r2 does not answer"
-              runbook_url: docs/using/troubleshooting.md#trizonerouterdown
+              runbook_url: docs/using/alerts.md#trizonerouterdown
   - name: One router stops and leaves DNS
     interval: 1m
     input_series:
@@ -48,7 +48,7 @@ tests:
           - exp_labels: { severity: ticket, job: router, instance: r1, name: "r1" }
             exp_annotations:
               summary: "Router r1 does not answer"
-              runbook_url: docs/using/troubleshooting.md#trizonerouterdown
+              runbook_url: docs/using/alerts.md#trizonerouterdown
       - { eval_time: 20m, alertname: TrizoneNoRouter, exp_alerts: [] }
   - name: A router is replaced by one with another address
     interval: 1m
@@ -74,14 +74,14 @@ tests:
           - exp_labels: { severity: page, region: us-east-1 }
             exp_annotations:
               summary: "6 partitions of us-east-1 have no leader that serves"
-              runbook_url: docs/using/troubleshooting.md#trizonepartitionwithoutleader
+              runbook_url: docs/using/alerts.md#trizonepartitionwithoutleader
       - eval_time: 20m
         alertname: TrizoneReplicaMissing
         exp_alerts:
           - exp_labels: { severity: page, region: us-east-1 }
             exp_annotations:
               summary: "18 replicas of us-east-1 are nowhere"
-              runbook_url: docs/using/troubleshooting.md#trizonereplicamissing
+              runbook_url: docs/using/alerts.md#trizonereplicamissing
   - name: One of two regions disappears
     interval: 1m
     input_series:
@@ -105,21 +105,21 @@ tests:
           - exp_labels: { severity: page, region: eu-west-1 }
             exp_annotations:
               summary: "6 partitions of eu-west-1 have no leader that serves"
-              runbook_url: docs/using/troubleshooting.md#trizonepartitionwithoutleader
+              runbook_url: docs/using/alerts.md#trizonepartitionwithoutleader
       - eval_time: 30m
         alertname: TrizoneNoRouter
         exp_alerts:
           - exp_labels: { severity: page, region: eu-west-1 }
             exp_annotations:
               summary: "No router answers in eu-west-1: clients cannot connect"
-              runbook_url: docs/using/troubleshooting.md#trizonenorouter
+              runbook_url: docs/using/alerts.md#trizonenorouter
       - eval_time: 30m
         alertname: TrizoneAutoAdminWithoutLeader
         exp_alerts:
           - exp_labels: { severity: ticket, region: eu-west-1 }
             exp_annotations:
               summary: "eu-west-1: No member of auto-admin leads: tables cannot be changed and nothing is repaired; reads and writes go on"
-              runbook_url: docs/using/troubleshooting.md#trizoneautoadminwithoutleader
+              runbook_url: docs/using/alerts.md#trizoneautoadminwithoutleader
   - name: Auto-admin has no leader in one region, and a node stops there later
     interval: 1m
     input_series:
@@ -138,7 +138,7 @@ tests:
           - exp_labels: { severity: ticket, region: eu-west-1 }
             exp_annotations:
               summary: "eu-west-1: No member of auto-admin leads: tables cannot be changed and nothing is repaired; reads and writes go on"
-              runbook_url: docs/using/troubleshooting.md#trizoneautoadminwithoutleader
+              runbook_url: docs/using/alerts.md#trizoneautoadminwithoutleader
       - { eval_time: 10m, alertname: TrizoneNodeMissing, exp_alerts: [] }
       - eval_time: 20m
         alertname: TrizoneNodeMissing
@@ -146,7 +146,7 @@ tests:
           - exp_labels: { severity: page, region: eu-west-1 }
             exp_annotations:
               summary: "1 storage nodes of eu-west-1 do not report: one more in another zone may stop partitions"
-              runbook_url: docs/using/troubleshooting.md#trizonenodemissing
+              runbook_url: docs/using/alerts.md#trizonenodemissing
   - name: An isolated auto-admin still lists deleted partitions
     interval: 1m
     input_series:
@@ -211,7 +211,7 @@ tests:
           - exp_labels: { severity: page, region: eu-west-1 }
             exp_annotations:
               summary: "eu-west-1: Two per cent of a month's errors (99.99 % availability) happened within an hour"
-              runbook_url: docs/using/troubleshooting.md#trizoneerrorbudgetburnsfast
+              runbook_url: docs/using/alerts.md#trizoneerrorbudgetburnsfast
   - name: The first errors of a kind all arrive between two scrapes
     interval: 1m
     input_series:
@@ -225,7 +225,7 @@ tests:
           - exp_labels: { severity: page, region: us-east-1 }
             exp_annotations:
               summary: "us-east-1: Two per cent of a month's errors (99.99 % availability) happened within an hour"
-              runbook_url: docs/using/troubleshooting.md#trizoneerrorbudgetburnsfast
+              runbook_url: docs/using/alerts.md#trizoneerrorbudgetburnsfast
       - { eval_time: 39m, alertname: TrizoneErrorBudgetBurnsFast, exp_alerts: [] }
   - name: A new Prometheus finds old errors
     interval: 1m
@@ -286,7 +286,7 @@ tests:
           - exp_labels: { severity: ticket, instance: n1, name: "node-n1", zone: a, region: us-east-1 }
             exp_annotations:
               summary: "us-east-1: The disk of node-n1 is nearly full, or will be within four hours"
-              runbook_url: docs/using/troubleshooting.md#trizonedisknearlyfull
+              runbook_url: docs/using/alerts.md#trizonedisknearlyfull
   - name: Node a-2 is removed on purpose, b-1 falls silent, then auto-admin and a-1 leave DNS
     interval: 1m
     input_series:
@@ -317,14 +317,14 @@ tests:
           - exp_labels: { severity: page, region: east, zone: b, name: b-1 }
             exp_annotations:
               summary: "Storage node b-1 in b of east does not report: one more in another zone may stop partitions"
-              runbook_url: docs/using/troubleshooting.md#trizonenodemissing
+              runbook_url: docs/using/alerts.md#trizonenodemissing
       - eval_time: 25m
         alertname: TrizoneNodeMissing
         exp_alerts:
           - exp_labels: { severity: page, region: east, zone: a, name: a-1 }
             exp_annotations:
               summary: "Storage node a-1 in a of east does not report: one more in another zone may stop partitions"
-              runbook_url: docs/using/troubleshooting.md#trizonenodemissing
+              runbook_url: docs/using/alerts.md#trizonenodemissing
   - name: The leaders of sealed partitions do not hide a missing one
     interval: 1m
     input_series:
