@@ -16,12 +16,12 @@ from trizone.storagenode.connections.router_connection import Responder
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.serving.parts import Defer, responder_for_part
 from trizone.storagenode.state.writes.calls import WriteCall, calls_of
-from trizone.storagenode.upkeep.stale_items import Admission, StaleItemGuard
+from trizone.storagenode.upkeep.stale_items import ItemAccess, StaleItemGuard
 
 
 def admitted_part(guard: StaleItemGuard, hosted: HostedReplica, responder: Responder, defer: Defer) -> Responder | None:
     """Return the responder for the calls that may be handled now, if any. The others are answered or deferred."""
-    if not hosted.serving or (admission := guard.admission(hosted)) is Admission.SERVE:
+    if not hosted.serving or (admission := guard.admission(hosted)) is ItemAccess.SERVE:
         return responder
     request = responder.request
     if request.count and request.HasField("writes"):
@@ -31,7 +31,7 @@ def admitted_part(guard: StaleItemGuard, hosted: HostedReplica, responder: Respo
     elif not _builds_on_items(request):
         return responder
     first = responder_for_part(1, responder, defer)
-    if admission is Admission.WAIT:
+    if admission is ItemAccess.WAIT:
         first.refuse(hosted.not_serving())
     else:
         assert hosted.partition.schema is not None

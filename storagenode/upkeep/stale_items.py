@@ -25,7 +25,7 @@ WITHOUT_PEER_S: Final = 60.0
 """After this long without the region that refills it, a table serves its stale items rather than none."""
 
 
-class Admission(Enum):
+class ItemAccess(Enum):
     """What happens to a request that builds on a partition's items."""
 
     SERVE = auto()
@@ -65,28 +65,28 @@ class StaleItemGuard:
         if went_back:
             contacts.failed.add(number)
 
-    def admission(self, hosted: HostedReplica) -> Admission:
+    def admission(self, hosted: HostedReplica) -> ItemAccess:
         """Return whether the partition's leader may serve updates, conditions, transactions and consistent reads."""
         topology = self._topology()
         if (table := topology.table(hosted.table_id)) is None or topology.required_level < Feature.HEALING_LINKS:
-            return Admission.SERVE
+            return ItemAccess.SERVE
         contacts = self._contacts.get(hosted) or self._contacts.setdefault(hosted, _Contacts())
         if not (self._start.is_under_way or contacts.failed or any(each.link.went_back for each in table.replicas)):
-            return Admission.SERVE
+            return ItemAccess.SERVE
         others = [entry for entry in receiving_regions(table) if entry.state != "CREATING"]
         if refilling := [each for each in others if each.number in contacts.failed or awaits_comparison(table, each)]:
             return self._during_refill(hosted, contacts, refilling)
         is_confirmed = not others or any(hosted.partition.roll_call.has_passed(entry.number) for entry in others)
-        return Admission.WAIT if self._start.is_under_way and not is_confirmed else Admission.SERVE
+        return ItemAccess.WAIT if self._start.is_under_way and not is_confirmed else ItemAccess.SERVE
 
-    def _during_refill(self, hosted: HostedReplica, contacts: _Contacts, refilling: list[RegionReplica]) -> Admission:
+    def _during_refill(self, hosted: HostedReplica, contacts: _Contacts, refilling: list[RegionReplica]) -> ItemAccess:
         """Refuse while one of these regions was heard of lately. A new leader first waits a moment to hear of them."""
         now, wall = self._clock.boottime(), self._clock.wall()
         for entry in refilling:
             # A link's generation is the time at which its two regions began the refill, which every node knows.
             has_just_begun = abs(wall - entry.link.generation / 1000) < WITHOUT_PEER_S
             if has_just_begun or now - contacts.heard_at.get(entry.region, -inf) < WITHOUT_PEER_S:
-                return Admission.REFUSE
+                return ItemAccess.REFUSE
         if contacts.epoch != hosted.replica.epoch:
             contacts.epoch, contacts.waits_until = hosted.replica.epoch, now + START_S
-        return Admission.WAIT if now < contacts.waits_until else Admission.SERVE
+        return ItemAccess.WAIT if now < contacts.waits_until else ItemAccess.SERVE

@@ -7,8 +7,7 @@ from unittest.mock import patch
 import pytest
 
 from tests.simulation.harness.linked_regions import EAST, SOUTH, TABLE, WEST
-from tests.simulation.healing.test_stories import becomes, story
-from tests.simulation.healing.world import HEALS_S
+from tests.simulation.healing.world import HEALS_S, becomes, story
 from tests.support.waiting import until
 from trizone.replicator.compare import Comparer
 

@@ -8,7 +8,7 @@ from msgspec.structs import replace
 
 from tests.simulation.harness.cluster import CLUSTER_ID
 from tests.simulation.harness.linked_regions import EAST, SOUTH, TABLE, WEST
-from tests.simulation.healing.world import HEALS_S, RETENTION_S, tell
+from tests.simulation.healing.world import HEALS_S, RETENTION_S, becomes, story
 from tests.support.mutants.patches import edited, nothing_async, replaced, wrapped
 from tests.support.mutants.registry import Mutants
 from tests.support.mutants.suites import MutantTests
@@ -33,22 +33,6 @@ from trizone.storagenode.upkeep.expiry_guard import ExpiryGuard
 
 THREE = (EAST, WEST, SOUTH)
 SMALL_BOUND = {"tombstone_bytes_max": 1}
-
-
-def story(*regions, tier=pytest.mark.slow, **options):
-    """Turn a coroutine function into a test that runs it on a replicated table."""
-
-    def make_test(function):
-        def test(seed=1):
-            tell(function, *regions, seed=seed, **options)
-
-        return tier(test)
-
-    return make_test
-
-
-async def becomes(table, region, other, state):
-    assert await until(lambda: table.link(region, other).state == state, HEALS_S, 0.1), f"the link is never {state}"
 
 
 async def described(table, region):

@@ -3,6 +3,8 @@
 import asyncio
 from itertools import count
 
+import pytest
+
 from tests.simulation.checkers.regions import rows_of
 from tests.simulation.faults.splits import order_split
 from tests.simulation.harness.cluster import CLUSTER_ID
@@ -171,3 +173,19 @@ def tell(story, *names, seed=1, nodes=(), replicator=(), replicated=True, auto_a
             auto_admins=auto_admins,
         )
     assert not errors, errors
+
+
+def story(*regions, tier=pytest.mark.slow, **options):
+    """Turn a coroutine function into a test that runs it on a replicated table."""
+
+    def make_test(function):
+        def test(seed=1):
+            tell(function, *regions, seed=seed, **options)
+
+        return tier(test)
+
+    return make_test
+
+
+async def becomes(table, region, other, state):
+    assert await until(lambda: table.link(region, other).state == state, HEALS_S, 0.1), f"the link is never {state}"
