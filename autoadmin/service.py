@@ -44,6 +44,7 @@ from trizone.autoadmin.identity_guard import MemberGuard
 from trizone.autoadmin.index_checks import IndexChecks
 from trizone.autoadmin.jobs import with_current_jobs
 from trizone.autoadmin.levels import Levels
+from trizone.autoadmin.link_reports import LinkReports
 from trizone.autoadmin.node_attester import NodeAttester
 from trizone.autoadmin.node_sessions import NodeSessions
 from trizone.autoadmin.periodic import capacity_tasks, run_periodically
@@ -61,6 +62,7 @@ from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.clients.archive import METHOD as ARCHIVE_METHOD
 from trizone.cluster.encryption.key_ring import KeyRing, key_ring_of
 from trizone.cluster.identity.checked_transport import CheckedTransport
+from trizone.cluster.net.link_probes import ADMIN_PROBE, echo
 from trizone.cluster.net.transport import (
     Handlers,
     Server,
@@ -123,12 +125,9 @@ class AutoAdmin:
             settings.cluster_id, clock, rules, settings.index_activation_delay, settings.timer_scale
         )
         self._member = AdminMember(settings, store, transport, executor, clock, self._random, self._control)
+        name = process_name("auto-admin", settings.listen)
         self.time_keeper = TimeKeeper(
-            clock,
-            transport,
-            lambda: self.topology,
-            process_name("auto-admin", settings.listen),
-            has_sole_voter=self._may_have_one_zone,
+            clock, transport, lambda: self.topology, name, has_sole_voter=self._may_have_one_zone
         )
         self._gathering = Gathering(self._member, self._control)
         self._control.replicate_by(self._member)
@@ -138,6 +137,7 @@ class AutoAdmin:
         self.expiring_certificates: Callable[[], list[common_pb2.ExpiringCertificate]] = list
         """Returns this process's certificates whose renewal is due, for the status."""
         self._certificates = CertificateReports()
+        self._links = LinkReports(transport, name, settings.others, lambda: self.topology)
         self._levels = Levels(self._control, self._member, self._adoption)
         self.key_ring = key_ring or key_ring_of(settings, clock, self._random)
         self.keys = TableKeyControl(self._control, self._adoption, self.key_ring, settings, clock, self._random)
@@ -256,6 +256,7 @@ class AutoAdmin:
         self._gathering.start()
         self._member.start_work(self._control.running_time.keep())
         self._member.start_work(self.time_keeper.run())
+        self._member.start_work(self._links.watch.run())
         self._member.start_work(self.splits.run())
         self._member.start_work(self._levels.run())
         self._member.start_work(self.keys.run())
@@ -369,6 +370,7 @@ class AutoAdmin:
                 "Admin/Recover": self._audit.around("Admin/Recover", self._answer_recovery),
                 "Admin/Refresh": self._refresh,
                 "Admin/Status": self._status,
+                ADMIN_PROBE: echo,
                 MEMBER_METHOD: self._gathering.answer,
             },
             streams={
@@ -431,6 +433,7 @@ class AutoAdmin:
             return self._elsewhere().SerializeToString()
         self._levels.report(request)
         self._identity.note_refusals(request.refusals)
+        self._links.note(request.broken_links)
         self._certificates.note_poll(request, self._control.now())
         return self._control.difference(request.epoch, request.version)
 
@@ -452,6 +455,7 @@ class AutoAdmin:
             node_failures=self.node_attester.failures,
             region=self.region,
             refusals=self._identity.refusals(),
+            broken_links=self._links.current(),
             catalog_problems=self._adoption.problems(),
             expiring_certificates=[*self.expiring_certificates(), *reported],
             events=[*self._events.events, *self._audit.events()],

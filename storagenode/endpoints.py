@@ -11,8 +11,9 @@ from collections.abc import Callable
 from functools import partial
 
 from trizone.cluster.catalog.encoder import CatalogEncoder, with_leader_run
-from trizone.cluster.features import SUPPORTED_LEVEL
+from trizone.cluster.features import SUPPORTED_LEVEL, Feature
 from trizone.cluster.identity.checked_transport import CheckedTransport
+from trizone.cluster.net.link_probes import ADMIN_PROBE, LinkWatch, ProbedLink
 from trizone.cluster.net.transport import Stream
 from trizone.cluster.timekeeping.keeper import TimeKeeper
 from trizone.cluster.wire import common_pb2, node_pb2, storage_pb2
@@ -51,7 +52,9 @@ class Endpoints:
         self._transport = transport
         self._expiring_certificates = expiring_certificates
         self.relay = Relay(parts)
-        self.broken_links = partial(broken_links, parts, self.relay)
+        admins = {each: ProbedLink(parts.transport, each, ADMIN_PROBE) for each in parts.settings.auto_admins}
+        self.admin_links = LinkWatch(admins, lambda: parts.topology().enabled(Feature.LINK_PROBES))
+        self.broken_links = partial(broken_links, parts, self.relay, self.admin_links, transport.leader)
         self._settings = parts.settings
         self._clock = parts.clock
         self._topology = parts.topology

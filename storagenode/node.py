@@ -32,6 +32,7 @@ from trizone.cluster.features import Feature
 from trizone.cluster.flush_counts import CONTRADICTED, Attester, FlushCounts
 from trizone.cluster.identity.checked_transport import CheckedTransport
 from trizone.cluster.identity.clones import NODE_METHOD as CLAIM_METHOD
+from trizone.cluster.net.link_probes import NODE_PROBE
 from trizone.cluster.net.transport import Handlers, Server
 from trizone.cluster.requests.detours import RELAY_METHOD, REQUESTS_METHOD
 from trizone.cluster.requests.executor import Executor as RequestExecutor
@@ -183,6 +184,7 @@ class StorageNode:
                 CLAIM_METHOD: guard.clones.answer_claim,
                 "Node/Catalog": self._endpoints.answer_catalog,
                 "Node/Status": self._endpoints.answer_status,
+                NODE_PROBE: self.monitor.link_survey.serve,
                 TIME_METHOD: self.time_keeper.serve,
                 SNAPSHOT_METHOD: self.snapshots.source.serve,
                 SPLIT_METHOD: self.splits.participants.serve,
@@ -550,6 +552,8 @@ class StorageNode:
             needs_mincore=self._seams.needs_mincore,
         )
         self._loops.append(self.monitor.run)
+        if not settings.ephemeral:
+            self._loops.append(self._endpoints.admin_links.run)
 
     # --- state ---
 

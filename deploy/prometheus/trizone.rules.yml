@@ -366,7 +366,7 @@ groups:
         for: 1m
         labels: { severity: ticket }
         annotations:
-          summary: '{{ with $labels.region }}{{ . }}: {{ end }}{{ $labels.name }} is impaired ({{ $labels.reason }}): check its {{ if eq $labels.reason "slow-process" }}CPU and memory{{ else if eq $labels.reason "slow-network" }}network{{ else }}disk{{ end }}, or drain it'
+          summary: '{{ with $labels.region }}{{ . }}: {{ end }}{{ $labels.name }} is impaired ({{ $labels.reason }}): check its {{ if eq $labels.reason "slow-process" }}CPU and memory{{ else if eq $labels.reason "slow-network" "failing-links" }}network{{ else }}disk{{ end }}, or drain it'
           runbook_url: '{{ or $externalLabels.runbook "docs/using/alerts.md" }}#trizonenodeimpaired'
       - alert: TrizoneLinkBroken
         expr: link:trizone:broken

@@ -12,11 +12,13 @@ from __future__ import annotations
 import asyncio
 from collections import defaultdict
 from collections.abc import Callable, Collection
+from functools import partial
+from math import inf
 from typing import Final, Protocol
 
 from trizone.cluster.catalog.topology import NodePlace, Topology
 from trizone.cluster.clients.catalog import COPY_TIMEOUT
-from trizone.replication.lease import NEVER
+from trizone.cluster.runtime.tasks import start, unwrap
 
 ZONES_NEEDED: Final = 2
 NODE_CALLS_PER_SECOND: Final = 100
@@ -42,11 +44,11 @@ class CatalogProof:
     def __init__(self, catalog: CatalogSources, boottime: Callable[[], float]) -> None:
         self._catalog = catalog
         self._boottime = boottime
-        self._proven_at = NEVER
-        self._leader_asked_at = NEVER
-        self._all_asked_at = NEVER  # when the last finished round began
-        self._next_round_at = NEVER
-        self._round: asyncio.Task[None] | None = None
+        self._proven_at = -inf
+        self._leader_asked_at = -inf
+        self._all_asked_at = -inf  # when the last finished round began
+        self._next_round_at = -inf
+        self._round: asyncio.Task[Exception | None] | None = None
 
     def covers(self, arrived_at: float) -> bool:
         """Return whether the catalog is proven for a request that arrived then."""
@@ -64,8 +66,8 @@ class CatalogProof:
             await self._catalog.confirm()
         while not self.covers(arrived_at) and self._all_asked_at < arrived_at:
             if self._round is None:
-                self._round = asyncio.create_task(self._run_round())
-            await asyncio.shield(self._round)
+                self._round = start(self._run_round)
+            unwrap(await asyncio.shield(self._round))
 
     def close(self) -> None:
         """Cancel the round that is under way."""
@@ -85,11 +87,11 @@ class CatalogProof:
     async def _ask_all(self, began: float) -> None:
         """Ask all zones until two have answered, and auto-admin once more, because it may only be slow."""
         answered: set[int] = set()
-        asking = [asyncio.create_task(self._ask_zone(zone, answered)) for zone in _zones(self._catalog.topology)]
-        questions = [*asking, asyncio.create_task(self._catalog.ask_leader(COPY_TIMEOUT))]
+        questions: list[asyncio.Task[object]] = [start(partial(self._catalog.ask_leader, COPY_TIMEOUT))]
+        questions += (start(partial(self._ask_zone, zone, answered)) for zone in _zones(self._catalog.topology))
         try:
             for question in asyncio.as_completed(questions):
-                await question
+                unwrap(await question)
                 if _whole_zones(self._catalog.topology, answered) >= ZONES_NEEDED:
                     self._proven_at = max(self._proven_at, began)
                 if self.covers(began):

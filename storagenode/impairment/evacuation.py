@@ -2,11 +2,13 @@
 
 A node is *impaired* if it is much slower than its peers, or its disk is hung or short of space. `monitor.py` then calls
 `step` repeatedly. A *hand-over* is a Raft leadership transfer of one partition to another voter, its *successor*.
+That needs the leader's last entries, so the leaders of a node with failing links `step_down` instead.
 """
 
 from __future__ import annotations
 
 from functools import partial
+from itertools import islice
 from typing import Final
 
 from trizone.replication.node.pacing import ELECTIONS_AT_ONCE
@@ -28,6 +30,7 @@ class Evacuation:
         self._peers = parts.peers
         self._hand_overs = parts.hand_overs
         self._pressure = pressure
+        self._clock = parts.clock
 
     def step(self, *, for_space: bool) -> bool:
         """Start hand-overs until `ELECTIONS_AT_ONCE` are under way, and return whether any is.
@@ -52,6 +55,25 @@ class Evacuation:
                 for voter in filter(partial(self._peers.lacks_state, hosted), replica.elections.successors):
                     hosted.perform(replica.sending.not_followed(voter))
         return moving > 0
+
+    def step_down(self) -> bool:
+        """Have some leaders step down whose partitions work without this node, and return whether any did."""
+        led = (hosted for hosted in self._replicas if hosted.replica.role == "leader")
+        leaving = list(islice(filter(self._works_without_leader, led), ELECTIONS_AT_ONCE))
+        for hosted in leaving:
+            hosted.perform(hosted.replica.elections.stand_back(self._clock.boottime()))
+        return bool(leaving)
+
+    def _works_without_leader(self, hosted: HostedReplica) -> bool:
+        """Return whether another voter could lead, and says that it can replicate to a majority without this node."""
+        vitals = self._peers.vitals.of_peers  # only of peers that were heard in the last seconds
+        nodes = {voter: hosted.node_of(voter) for voter in hosted.replica.membership.replicas()}
+        others = {voter: node for voter, node in nodes.items() if node in vitals}
+        for successor in self._pressure.able_to_lead(hosted, others):
+            reached = {voter for voter, node in others.items() if node not in vitals[others[successor]].unusable}
+            if quorum_has_room(hosted.replica.membership, reached.__contains__):
+                return True
+        return False
 
     def _ready_successors(self, hosted: HostedReplica, *, for_space: bool) -> list[int]:
         """Return the replicas that could lead at once. A slow one is better than a leader that refuses writes."""

@@ -57,8 +57,8 @@ class Meter:
         self._flushes, self._flush_total_s, self._probes = 0, 0.0, 0
         self._disk_s = 0.0
 
-    def read(self, now: float) -> Examination:
-        """Return the measurements since the last reading."""
+    def read(self, now: float, transfer_s: float = 0.0) -> Examination:
+        """Return the measurements since the last reading, together with the best link's transfer time."""
         late_share, cpu_share = self._loop_shares(now)
         # `leads` has the state of this node's heartbeats to each peer.
         round_trips = [
@@ -69,7 +69,7 @@ class Meter:
         if (read_s := self._pages.hanging_for()) >= SLOW_READ_S:
             disk_s = max(disk_s, read_s)
         # The shortest round trip counts: only if all links are slow is this node the likely cause.
-        measured = Signs(late_share, disk_s, min(round_trips, default=0.0))
+        measured = Signs(late_share, disk_s, min(round_trips, default=0.0), transfer_s)
         unexplained = measured.without_own_work(cpu_share, self._timer_interval_s)
         return Examination(measured, unexplained, max(self._flusher.busy_for(), read_s))
 

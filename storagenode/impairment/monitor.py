@@ -15,7 +15,7 @@ import asyncio
 import logging
 from collections.abc import Callable
 from itertools import islice
-from math import ceil
+from math import ceil, inf
 from typing import Final
 
 from trizone.cluster.features import Feature
@@ -24,6 +24,7 @@ from trizone.cluster.wire import node_pb2, replication_pb2
 from trizone.storagenode.core.load_level import LoadLevel
 from trizone.storagenode.impairment.evacuation import Evacuation
 from trizone.storagenode.impairment.judge import Examination, Judge
+from trizone.storagenode.impairment.link_survey import LinkSurvey
 from trizone.storagenode.impairment.meter import Meter
 from trizone.storagenode.impairment.shortage import WINDOW_S, ResourceTotals, shortage_between
 from trizone.storagenode.impairment.signs import FLOORS, PeerState, Signs
@@ -50,6 +51,7 @@ class ImpairmentMonitor:
         self.times_impaired = 0
         self.signs = Signs()
         """The latest measurements."""
+        self.link_survey = LinkSurvey(parts)
         self._totals = ResourceTotals()
         self._shortage: tuple[Shortage | None, str] = None, ""
         self._settings = parts.settings
@@ -83,7 +85,10 @@ class ImpairmentMonitor:
             if self._vitals.report.ByteSize() or space.short or self._judge.reason or self._judge.symptom:
                 self._publish(now)
             for_space = space.short and now - space.short_since >= grace_s
-            is_moving = (for_space or self._is_sick()) and self._evacuation.step(for_space=for_space)
+            if self._is_sick() and self._judge.reason is Impairment.FAILING_LINKS:
+                is_moving = self._evacuation.step_down()
+            else:
+                is_moving = (for_space or self._is_sick()) and self._evacuation.step(for_space=for_space)
             await asyncio.sleep(HAND_OVER_INTERVAL_S if is_moving else CHECK_INTERVAL_S)
 
     def _is_sick(self) -> bool:
@@ -97,7 +102,8 @@ class ImpairmentMonitor:
     def _examine(self, now: float) -> None:
         """Take new measurements, judge them, and decide whether the peers need to hear of them."""
         self._examined_at = now
-        found = self._meter.read(now)
+        self.link_survey.step()
+        found = self._meter.read(now, self.link_survey.best_transfer_s() or 0.0)
         self.signs = found.measured
         self._vitals.age()  # forgets the vitals of peers that have fallen silent
         self._vitals.has_clients = self._level.current() >= LoadLevel.LIGHT
@@ -107,7 +113,8 @@ class ImpairmentMonitor:
             self._look_for_shortage(now)
         # A suspicion is a delay that clients would notice, and that the node's own load does not explain.
         is_suspect = self._judge.reason is not None or bool(found.unexplained.suspicions())
-        asks = is_suspect or self._meter.slowest_round_trip_s >= FLOORS[Impairment.SLOW_NETWORK]
+        has_distant_peer = self._meter.slowest_round_trip_s >= FLOORS[Impairment.SLOW_NETWORK]
+        asks = is_suspect or has_distant_peer or self.link_survey.has_slow_link()
         is_compared = (asks or self._vitals.is_asked()) and self._topology().enabled(Feature.IMPAIRED_NODES)
         self._vitals.own = self._own_vitals(found, now, asks=asks) if is_compared else None
         # An outlier needs more nodes to compare with, and so does a node without any linked peer (`leads`).
@@ -130,7 +137,8 @@ class ImpairmentMonitor:
         for node, vitals in self._vitals.of_peers.items():
             place = self._topology().node(node)
             if place is not None and place.zone != self._settings.zone:
-                signs = Signs(vitals.late_share, vitals.disk_s, vitals.round_trip_s)
+                transfer_s = vitals.transfer_s if vitals.HasField("transfer_s") else inf
+                signs = Signs(vitals.late_share, vitals.disk_s, vitals.round_trip_s, transfer_s)
                 states.append(PeerState(place.zone, signs, vitals.impairment, vitals.outlier_s))
         return states
 
@@ -142,6 +150,8 @@ class ImpairmentMonitor:
             asks=asks,
             outlier_s=self._judge.outlier_s(now),
             impairment=self._judge.reason,
+            transfer_s=self.link_survey.best_transfer_s(),
+            unusable=self.link_survey.unusable(),
         )
 
     def _consult_other_zones(self) -> None:

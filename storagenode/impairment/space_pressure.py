@@ -9,6 +9,7 @@ down to its reserves, and still takes writes that add no data, such as deletes. 
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from functools import partial
 from typing import Final
 
@@ -62,8 +63,12 @@ class Pressure:
 
     def successors(self, hosted: HostedReplica) -> list[int]:
         """Return the other voters that could lead: they answer, and have room and a usable store."""
+        return self.able_to_lead(hosted, self._hand_overs.answering(hosted))
+
+    def able_to_lead(self, hosted: HostedReplica, voters: Iterable[int]) -> list[int]:
+        """Return those of these other voters that have room and a usable store."""
         replica = hosted.replica
-        able = {voter for voter in self._hand_overs.answering(hosted) if self._has_room(hosted, voter)}
+        able = {voter for voter in voters if self._has_room(hosted, voter)}
         if self._flusher.full and not quorum_has_room(replica.membership, able.__contains__):
             return []  # this node cannot record its vote, so nobody would win; it can still serve reads
         able.difference_update(replica.sending.installing_peers)  # they still need a snapshot

@@ -91,5 +91,8 @@ class HandOvers:
         return 0 if place is not None and self._is_unfit(place.node) else found.preferred_leader
 
     def _is_unfit(self, node: int) -> bool:
-        """Return whether a node is impaired, or could not record its own vote before a hand-over times out."""
+        """Return whether a node is impaired, or could not get the last entries or record its vote in time."""
+        link = self._peers.link(node)
+        if link is not None and link.is_slow:
+            return True
         return self._peers.is_impaired(node) or self._peers.vitals.disk_s(node) > self._timing.flush_hang

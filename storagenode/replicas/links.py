@@ -25,6 +25,7 @@ from typing import Protocol, TypeAlias
 from trizone.cluster.catalog import convert
 from trizone.cluster.net.envelope import Envelope
 from trizone.cluster.net.link_delay import LinkDelay
+from trizone.cluster.net.link_probes import NODE_PROBE, ProbedLink, loop_time
 from trizone.cluster.net.sender import Sender
 from trizone.cluster.net.transport import Stream, Transport, TransportError
 from trizone.cluster.runtime.clock import Clock
@@ -111,6 +112,7 @@ class AppendLane:
         is_bulk: bool = False,
     ) -> None:
         self._is_bulk = is_bulk
+        self._is_live = method == METHOD and not is_bulk
         self.bytes_in_flight = 0
         self.window = 1
         self._method = method
@@ -129,6 +131,7 @@ class AppendLane:
         self._large_timeout_s = REPLY_TIMEOUT_S  # the time that a large batch gets
         self.round_trip = 0.0
         self._is_batch_requested = False
+        self._is_reset = False  # whether this end has closed the stream
 
     @property
     def is_open(self) -> bool:
@@ -191,11 +194,17 @@ class AppendLane:
             return None
         sent_at, size, carried = self._in_flight.pop(sequence)
         self.round_trip = self._link.now() - sent_at
-        self._adapt_large_timeout(size, self.round_trip)
+        if size >= LARGE_BYTES:
+            self._adapt_large_timeout(self.round_trip)
+            self._link.probed.quality.carried(size, self.round_trip, loop_time())
         self.bytes_in_flight -= size
         if self._is_batch_requested:
             self._wake()
         return carried
+
+    def has_batch_before(self, time: float) -> bool:
+        """Return whether a batch that was sent before this time is unanswered on the open stream."""
+        return self.is_open and any(sent_at < time for sent_at, _, _ in self._in_flight.values())
 
     def check_timeout(self, now: float) -> None:
         """Reconnect if the oldest batch in flight has timed out."""
@@ -205,18 +214,19 @@ class AppendLane:
         timeout_s = self._large_timeout_s if size >= LARGE_BYTES else REPLY_TIMEOUT_S
         if now - sent_at > timeout_s * self._link.beats.timing.scale:
             self._in_flight[sequence] = now, size, carried  # it times out only once while the stream closes
-            self._adapt_large_timeout(size, timeout_s)
+            if size >= LARGE_BYTES:
+                self._adapt_large_timeout(timeout_s)
             self.reset()
 
-    def _adapt_large_timeout(self, size: int, seconds: float) -> None:
-        """If a batch of this size is large, set the next large one's timeout to twice `seconds`, within limits."""
-        if size >= LARGE_BYTES:
-            self._link.large_batch_s = seconds
-            self._large_timeout_s = min(max(2 * seconds, REPLY_TIMEOUT_S), LARGE_REPLY_TIMEOUT_MAX_S)
+    def _adapt_large_timeout(self, seconds: float) -> None:
+        """Set the next large batch's timeout to twice `seconds`, within limits."""
+        self._link.large_batch_s = seconds
+        self._large_timeout_s = min(max(2 * seconds, REPLY_TIMEOUT_S), LARGE_REPLY_TIMEOUT_MAX_S)
 
     def reset(self) -> None:
         """Close the stream, so that `run` reconnects."""
         if self._stream is not None:
+            self._is_reset = True
             self._stream.close()
 
     async def run(self) -> None:
@@ -247,7 +257,9 @@ class AppendLane:
             await self._link.pause()
 
     def _disconnected(self) -> None:
-        self._stream, self._is_first_attempt = None, False
+        if self._is_live and not self._is_reset:  # one lane speaks for the link, so that an outage counts once
+            self._link.probed.quality.failed(loop_time())
+        self._stream, self._is_first_attempt, self._is_reset = None, False, False
         self._finish_vote_frame()
         self._frames.clear()
 
@@ -298,6 +310,8 @@ class PeerLink:
         """How long the last large batch took, on either lane."""
         self.unanswered_since: float | None = None
         """When the first beat was sent that the node has not answered, also over new connections."""
+        self.probed = ProbedLink(transport, address, NODE_PROBE, Envelope(node))
+        """What is known of the link's quality. `storagenode/impairment/link_survey.py` sends the probes."""
         self._vitals = vitals
         self._listener = listener
         self._clock = clock
@@ -319,6 +333,21 @@ class PeerLink:
     def round_trip(self) -> float:
         """The seconds that the last batch of new entries took to be acknowledged."""
         return self._live.round_trip
+
+    @property
+    def is_slow(self) -> bool:
+        """Whether large messages were found to crawl or get lost, or the connections keep breaking."""
+        return self.probed.quality.is_slow(loop_time())
+
+    def is_unanswered(self, seconds: float) -> bool:
+        """Return whether the node has left beats unanswered for this long."""
+        return self.unanswered_since is not None and self.now() - self.unanswered_since > seconds
+
+    def is_stalled(self, seconds: float) -> bool:
+        """Return whether a batch or the beats have waited this long for an answer, on a stream that is open."""
+        before = self.now() - seconds
+        has_old_batch = self._live.has_batch_before(before) or self._bulk.has_batch_before(before)
+        return has_old_batch or (self._live.is_open and self.is_unanswered(seconds))
 
     async def run(self) -> None:
         """Keep the lanes up, until cancelled."""
@@ -517,6 +546,7 @@ class PeerLink:
     def connected(self) -> None:
         """Note that a stream was opened, possibly to a new incarnation of the node."""
         self._silent_since = None
+        self.probed.quality.worked()
         self._listener.connected(self)
 
     def now(self) -> float:

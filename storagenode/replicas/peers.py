@@ -151,7 +151,7 @@ class Peers:
         self._random = random
         self._places: dict[int, NodePlace] = {}  # the addresses of all known nodes
         self._met: set[int] = set()  # the nodes that need a link
-        self._links: dict[int, PeerLink] = {}
+        self.links: dict[int, PeerLink] = {}
         self._link_tasks: dict[int, asyncio.Task[None]] = {}
         self._incarnations: dict[int, int] = {}  # the newest known incarnation, by node
         # By node: the incarnation to which frames are addressed. A new connection clears it, and any then accepts them.
@@ -178,7 +178,7 @@ class Peers:
                 self._connect(place)
 
     def _connect(self, place: NodePlace) -> None:
-        known = self._links.get(place.id)
+        known = self.links.get(place.id)
         if known is not None and known.address == place.address:
             return
         self._disconnect(place.id)
@@ -186,7 +186,7 @@ class Peers:
             self.leads[place.id] = LeaderBeats(self._identity.incarnation << INCARNATION_SHIFT, self.timing)
             self.follows[place.id] = FollowerBeats(self.timing, self._random)
         link = PeerLink(self, self._clock, self._transport, place.id, place.address, self.leads[place.id], self.vitals)
-        self._links[place.id] = link
+        self.links[place.id] = link
         self._link_tasks[place.id] = self._tasks.essential(link.run())
 
     def forget(self, node: int) -> None:
@@ -195,14 +195,14 @@ class Peers:
         self._disconnect(node)
 
     def _disconnect(self, node: int) -> None:
-        self._links.pop(node, None)
+        self.links.pop(node, None)
         self.short_nodes.discard(node)
         if (task := self._link_tasks.pop(node, None)) is not None:
             task.cancel()
 
     def link(self, node: int) -> PeerLink | None:
         """Return the link to this node, or None if there is none."""
-        return self._links.get(node)
+        return self.links.get(node)
 
     def last_heard(self, node: int) -> float:
         """Return when that node last answered a beat."""
@@ -216,7 +216,7 @@ class Peers:
 
     def lacks_state(self, hosted: HostedReplica, peer: int) -> bool:
         """Return whether replica `peer` had no state, or was locked or damaged, when it last answered this node."""
-        link = self._links.get(hosted.node_of(peer))
+        link = self.links.get(hosted.node_of(peer))
         return link is not None and hosted.partition_id in link.stateless
 
     def address_of(self, node: int) -> str | None:
@@ -230,12 +230,12 @@ class Peers:
         """Send every peer a heartbeat."""
         now = self._clock.boottime()
         stalled = self.lateness.stalled(now)
-        for link in self._links.values():
+        for link in self.links.values():
             link.beat(stalled)
         if now >= self._greet_at or self._roll_call.is_waiting:
             self._greet_at = now + GREET_INTERVAL_S
             self.vitals.has_spare_cpu = self._cpu().has_headroom and not self.vitals.report.reason
-            for link in self._links.values():
+            for link in self.links.values():
                 self._greet(link)
 
     def _greet(self, link: PeerLink) -> None:
@@ -455,7 +455,7 @@ class Peers:
 
     def _resend_to_initial_voter(self, partition: int, peer: int, node: int) -> None:
         """Resend a new partition's first entries to a voter that was opened too late for them (see `opened`)."""
-        hosted, link = self._replicas.get(partition), self._links.get(node)
+        hosted, link = self._replicas.get(partition), self.links.get(node)
         if hosted and link and replica_on(hosted, node) == peer and hosted.replica.match_of(peer) == 0:
             hosted.replica.sending.lane_broken(peer)
             link.wake(hosted, peer)

@@ -25,11 +25,15 @@ SOURCE_CHARACTERS_MAX: Final = 200
 
 
 class Relayed(NamedTuple):
-    """One stream from the process `source` to the node `target`. `since` is a boot time."""
+    """One stream from the process `source` to the node `target`. `since` is a boot time.
+
+    `fault` is that of the direct link, or empty if it is silent.
+    """
 
     source: str
     target: int
     since: float
+    fault: str = ""
 
 
 class Relay:
@@ -52,7 +56,8 @@ class Relay:
         place = self._topology().node(request.target)
         if request.cluster_id != self._cluster_id or place is None or len(self.streams) >= RELAYS_MAX:
             return
-        self.streams[caller] = Relayed(request.source[:SOURCE_CHARACTERS_MAX], place.id, self._clock.boottime())
+        source, fault = request.source[:SOURCE_CHARACTERS_MAX], request.fault[:SOURCE_CHARACTERS_MAX]
+        self.streams[caller] = Relayed(source, place.id, self._clock.boottime(), fault)
         try:
             with suppress(TransportError, OSError):
                 to = Envelope(place.id, is_bulk=request.is_bulk)

@@ -39,6 +39,7 @@ from tests.simulation.scenarios.strong import draw_strong, run_strong
 from tests.simulation.scenarios.triggers import draw_triggers, run_triggers
 from tests.simulation.scenarios.vectors import draw_vectors, run_vectors
 from tests.simulation.scenarios.zones import draw_zones, run_zones
+from tests.simulation.sick.links import draw_links, run_links
 from tests.simulation.sick.scenario import draw_sick, run_sick
 from tests.simulation.swarm.plans import draw_swarm
 from tests.simulation.swarm.scenario import run_swarm
@@ -63,6 +64,7 @@ SCENARIOS = {
     "identity": (draw_identity, run_identity),
     "sick": (draw_sick, run_sick),
     "zones": (draw_zones, run_zones),
+    "links": (draw_links, run_links),
     "cold": (draw_cold, run_cold),
 }
 """For each, the plan of a seed and the function that runs it."""
@@ -78,7 +80,7 @@ def main() -> int:
         default="storm",
         help="one cluster, several, a strong table, many splits, overload, triggers, backups, loads, keys, vectors, "
         "size, lazy partitions, wrong clocks, short storms that aim at recovery, clones and moves, sick nodes, "
-        "cold pages, distant zones, or absent and restored regions",
+        "failing links, cold pages, distant zones, or absent and restored regions",
     )
     parser.add_argument("--first", type=int, default=1, help="the first seed")
     parser.add_argument("--count", type=int, default=20, help="how many seeds")

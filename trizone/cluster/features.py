@@ -167,6 +167,9 @@ class Feature(IntEnum):
     """The catalog records the load that moves replicas and leaders, and each move's reason. An older auto-admin would
     undo those moves."""
 
+    LINK_PROBES = 45
+    """Processes answer probes of their links, and a node may be impaired for the reason `failing-links`."""
+
 
 SUPPORTED_LEVEL = int(max(Feature))
 """The highest level that this version can read."""

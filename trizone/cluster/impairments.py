@@ -15,9 +15,12 @@ class Impairment(StrEnum):
     SLOW_DISK = "slow-disk"
     SLOW_PROCESS = "slow-process"
     SLOW_NETWORK = "slow-network"
+    FAILING_LINKS = "failing-links"
 
 
-SLOWNESS: Final = frozenset({Impairment.SLOW_DISK, Impairment.SLOW_PROCESS, Impairment.SLOW_NETWORK})
+SLOWNESS: Final = frozenset(
+    {Impairment.SLOW_DISK, Impairment.SLOW_PROCESS, Impairment.SLOW_NETWORK, Impairment.FAILING_LINKS}
+)
 """The reasons that rest on a comparison with other nodes. Only one zone at a time is impaired for them."""
 
 REMEDIES: Final[dict[str, str]] = {
@@ -28,6 +31,9 @@ REMEDIES: Final[dict[str, str]] = {
     Impairment.SLOW_DISK: "Check its disk and what else uses it, or drain the node.",
     Impairment.SLOW_PROCESS: "Check its machine for CPU limits, swapping and busy neighbours, or drain the node.",
     Impairment.SLOW_NETWORK: "Check the network between it and the other zones, or drain the node.",
+    Impairment.FAILING_LINKS: (
+        "Check the MTU, the bandwidth and the packet loss between it and the other zones, or drain the node."
+    ),
 }
 
 

@@ -23,6 +23,8 @@ from trizone.replication.lease import NEVER, lease_left, serve_from
 from trizone.replication.messages import FIRST_OF_EPOCH, Entry, HandOver, VoteReply, VoteRequest
 from trizone.replication.state import State
 
+STAND_BACK_TIMEOUTS = 3
+
 
 class Elections:
     """The election rules of one replica."""
@@ -85,6 +87,15 @@ class Elections:
         if state.leading is not None:
             transitions.become_follower(state, 0, now, effects)
         return transitions.finish(state, effects)
+
+    def stand_back(self, now: float) -> Effects:
+        """Step down, and let the others try several times before campaigning again.
+
+        A leader that could not replicate has the longest log, so it would otherwise often win the next election.
+        """
+        state = self._state
+        state.yields_until = now + STAND_BACK_TIMEOUTS * state.timing.election_max
+        return self.step_down(now)
 
     def hand_over(self, to: int, now: float) -> Effects:
         """Stop serving for the rest of this epoch, and order `to` to campaign as soon as it has the whole log.

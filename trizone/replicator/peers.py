@@ -9,6 +9,7 @@ from typing import Final, TypeVar
 from google.protobuf.message import DecodeError, Message
 
 from trizone.cluster.net.envelope import Envelope
+from trizone.cluster.net.link_probes import REGION_PROBE, ProbedLink
 from trizone.cluster.net.transport import Transport, TransportError
 
 CALL_TIMEOUT_S: Final = 20.0
@@ -35,6 +36,16 @@ class PeerRegions:
         for peer in peers:
             region, _, address = peer.partition("=")
             self._addresses.setdefault(region, []).append(address)
+
+    def probed_links(self) -> dict[str, ProbedLink]:
+        """Return a new link to each replicator of the other regions, by a name for operators."""
+        return {
+            f"the replicator of {region} at {address}": ProbedLink(
+                self._transport, address, REGION_PROBE, Envelope(region=region)
+            )
+            for region, addresses in self._addresses.items()
+            for address in addresses
+        }
 
     @property
     def regions(self) -> list[str]:

@@ -22,7 +22,10 @@ from typing import Any, Final, NamedTuple, TypeVar
 from google.protobuf.message import Message
 
 from trizone.cluster.catalog.topology import Partition, Topology
+from trizone.cluster.features import Feature
 from trizone.cluster.identity.checked_transport import CheckedTransport
+from trizone.cluster.net.link_probes import REGION_PROBE, LinkWatch, echo
+from trizone.cluster.net.link_quality import LinkFault
 from trizone.cluster.net.transport import Handlers, Server, Transport
 from trizone.cluster.requests import executor
 from trizone.cluster.requests.call import Call
@@ -35,7 +38,7 @@ from trizone.cluster.security.access import REPLICATOR
 from trizone.cluster.settings import ReplicatorSettings
 from trizone.cluster.timekeeping.keeper import TimeKeeper
 from trizone.cluster.timekeeping.reporting import process_name
-from trizone.cluster.wire import regions_pb2, storage_pb2
+from trizone.cluster.wire import node_pb2, regions_pb2, storage_pb2
 from trizone.dynamo.link_states import explanation, troubled_links
 from trizone.dynamo.regions import PRESENT, receiving_regions, replica_of
 from trizone.dynamo.table import RegionReplica, Table
@@ -94,6 +97,8 @@ class Replicator:
         self.catalog.refusals = transport.refusals.shown
         # Other regions count as supporting no optional feature until they report their feature level.
         self.catalog.region_levels = dict.fromkeys(self.peers.regions, 0)
+        self._link_watch = LinkWatch(self.peers.probed_links(), lambda: self.topology.enabled(Feature.LINK_PROBES))
+        self.catalog.broken_links = self._faulty_links
         self.requests = Executor(
             transport,
             self.catalog,
@@ -170,6 +175,7 @@ class Replicator:
         """Start listening and start the periodic tasks. Raises OSError if the port is taken."""
         self._server = await self._transport.serve(self.settings.listen, self._handlers())
         self._tasks.restarting("time_keeper", self.time_keeper.run)
+        self._tasks.restarting("region_probes", self._link_watch.run)
         self._tasks.repeating("region_membership", self._membership_round, lambda: self.settings.exchange_interval)
         self._tasks.repeating("region_refills", self._refill_round, lambda: self.settings.exchange_interval)
         self._tasks.repeating("region_journals", self.journals.wake, lambda: self.settings.exchange_interval)
@@ -210,6 +216,15 @@ class Replicator:
             self._links[key] = (link, self._tasks.restarting("region_link", link.run))
 
     # --- callbacks for components ---
+
+    def _faulty_links(self) -> list[node_pb2.BrokenLink]:
+        """Return the narrow and the lossy links to other regions. `trizone regions` shows those that are silent."""
+        name = process_name(self.settings.name, self.settings.listen)
+        return [
+            node_pb2.BrokenLink(source=name, target=target, fault=fault)
+            for target, fault in self._link_watch.faults()
+            if fault is not LinkFault.SILENT
+        ]
 
     def _level_of(self, region: str) -> int | None:
         return self.membership.level_of(region)
@@ -301,6 +316,7 @@ class Replicator:
         return Handlers(
             unary={
                 VOUCH_METHOD: self._callers.vouch,
+                REGION_PROBE: echo,
                 "Regions/Exchange": partial(_serve, regions_pb2.ExchangeRequest, self.membership.exchange),
                 "Regions/Join": partial(_serve, regions_pb2.JoinRequest, self.membership.join),
                 "Regions/Tombstones": partial(

@@ -10,9 +10,13 @@ import pytest
 
 from tests.simulation.gets import shop as signed
 from tests.simulation.sick.stories import TABLE, definition, run
+from tests.support.mutants.patches import edited, replaced
+from tests.support.mutants.registry import Mutants
+from tests.support.mutants.suites import MutantTests
 from tests.support.tiers import tiered
 from tests.support.waiting import until
-from trizone.router.core.catalog_proof import NODE_CALLS_PER_SECOND
+from trizone.router.core import catalog_proof
+from trizone.router.core.catalog_proof import NODE_CALLS_PER_SECOND, CatalogProof
 
 ARN = "arn:aws:dynamodb:us-east-1:000000000000:table/"
 KEY = {"id": {"S": "a"}}
@@ -181,3 +185,28 @@ def test_the_policy_of_a_table_that_the_router_has_missed_decides(operation, use
         assert (answer.status, b"resource-based policy" in answer.body) == (status, effect == "Deny"), answer.body
 
     signed.run(story, auth="enforce", partitions=1)
+
+
+MUTANTS = Mutants()
+MUTANTS.add(
+    "denials without proof",
+    test_a_router_that_does_not_hear_auto_admin_serves_new_tables_indexes_and_streams,
+    "ResourceNotFoundException|len.served",
+    replaced(CatalogProof, "covers", lambda *_: True),
+)
+MUTANTS.add(
+    "one zone proves an absence",
+    test_one_zone_and_a_part_of_another_prove_no_absence_but_bring_a_new_table,
+    "ServiceUnavailable",
+    replaced(catalog_proof, "ZONES_NEEDED", 1),
+)
+MUTANTS.add(
+    "any node speaks for its zone",
+    test_one_zone_and_a_part_of_another_prove_no_absence_but_bring_a_new_table,
+    "ServiceUnavailable",
+    edited(catalog_proof, "_whole_zones", "sum(all(", "sum(any("),
+)
+
+
+class TestMutants(MutantTests):
+    mutants = MUTANTS

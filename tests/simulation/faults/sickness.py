@@ -90,28 +90,28 @@ async def slow_links(seconds: float, cluster: SimulatedCluster, node: NodeMember
 @asynccontextmanager
 async def unheard_by_a_peer(cluster: SimulatedCluster, node: NodeMember) -> AsyncIterator[None]:
     """What the node sends to one peer vanishes."""
-    with _added(cluster.network.weather.cut, [(node.name, _a_peer(cluster, node).name)]):
+    with added(cluster.network.weather.cut, [(node.name, _a_peer(cluster, node).name)]):
         yield
 
 
 @asynccontextmanager
 async def cut_from_peers(cluster: SimulatedCluster, node: NodeMember) -> AsyncIterator[None]:
     """Only routers and auto-admin still reach the node."""
-    with _added(cluster.network.weather.cut, _between(node, *(each for each in cluster.nodes if each is not node))):
+    with added(cluster.network.weather.cut, _between(node, *(each for each in cluster.nodes if each is not node))):
         yield
 
 
 @asynccontextmanager
 async def cut_from_a_router(cluster: SimulatedCluster, node: NodeMember) -> AsyncIterator[None]:
     """The messages between the node and the first router vanish."""
-    with _added(cluster.network.weather.cut, _between(node, cluster.routers[0])):
+    with added(cluster.network.weather.cut, _between(node, cluster.routers[0])):
         yield
 
 
 @asynccontextmanager
 async def refused_to_a_router(cluster: SimulatedCluster, node: NodeMember) -> AsyncIterator[None]:
     """The connections between the node and the first router are reset."""
-    with _added(cluster.network.weather.refused, _between(node, cluster.routers[0])):
+    with added(cluster.network.weather.refused, _between(node, cluster.routers[0])):
         yield
 
 
@@ -119,7 +119,7 @@ async def refused_to_a_router(cluster: SimulatedCluster, node: NodeMember) -> As
 async def different_cuts(cluster: SimulatedCluster, node: NodeMember) -> AsyncIterator[None]:
     """The first router cannot reach the node, and the second cannot reach one of its peers."""
     first, second = cluster.routers[:2]
-    with _added(cluster.network.weather.cut, _between(node, first) + _between(_a_peer(cluster, node), second)):
+    with added(cluster.network.weather.cut, _between(node, first) + _between(_a_peer(cluster, node), second)):
         yield
 
 
@@ -132,7 +132,7 @@ def _between(one: Member, *others: Member) -> list[_Link]:
 
 
 @contextmanager
-def _added(links: set[_Link], more: Iterable[_Link]) -> Iterator[None]:
+def added(links: set[_Link], more: Iterable[_Link]) -> Iterator[None]:
     """Add links for the time of the block. Those that another fault has added are left to it."""
     new = set(more) - links
     links |= new

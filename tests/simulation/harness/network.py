@@ -11,7 +11,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 from collections import deque
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Iterator
 from contextvars import Context
 from dataclasses import dataclass, field
 from random import Random
@@ -31,6 +31,8 @@ KEEPALIVE_SECONDS = 6.0
 """How long an end that only listens takes to notice a lost connection: gRPC's pause before a probe, and its timeout."""
 OVERTAKEN_SECONDS = 0.1
 """A message that is repeated, or overtaken, comes so much later at the most."""
+MTU_BYTES, NARROW_BYTES_PER_SECOND, LOSSY_SHARE = 1400, 25_000, 0.1
+NEVER_SECONDS = 3600.0
 BUSY_SHARE = 0.1
 """Of messages on a stream, those that find no room in it at once."""
 
@@ -51,6 +53,12 @@ class Weather:
     cut: set[tuple[str, str]] = field(default_factory=set)
     refused: set[tuple[str, str]] = field(default_factory=set)
     """Links on which a firewall answers each message with a reset, so that the sender knows at once."""
+    small_only: set[tuple[str, str]] = field(default_factory=set)
+    """Links with a wrong MTU: a message above `MTU_BYTES` never arrives, nor does anything behind it in its stream."""
+    narrow: set[tuple[str, str]] = field(default_factory=set)
+    """Links that carry `NARROW_BYTES_PER_SECOND` for each stream or call."""
+    lossy: set[tuple[str, str]] = field(default_factory=set)
+    """Links on which `LOSSY_SHARE` of the messages are lost, each together with its connection."""
 
 
 class SimulatedNetwork:
@@ -58,6 +66,7 @@ class SimulatedNetwork:
 
     def __init__(self, random: Random, trace: Trace | None = None) -> None:
         self.random = random
+        self._probe_random = Random(0)
         self.trace = trace
         self.weather = Weather()
         self.distance: Callable[[str, str], float] = lambda _source, _target: 0.0
@@ -102,7 +111,7 @@ class SimulatedNetwork:
 
     def breaks(self, source: str, target: str) -> bool:
         """Whether the next message from `source` to `target` breaks its connection."""
-        share = self.weather.break_share
+        share = LOSSY_SHARE if (source, target) in self.weather.lossy else self.weather.break_share
         return (source, target) in self.weather.refused or (share > 0 and self.random.random() < share)
 
     def is_busy(self) -> bool:
@@ -127,6 +136,23 @@ class SimulatedNetwork:
         if weather.slow_share and self.random.random() < weather.slow_share:
             return more + self.random.uniform(weather.delay_max, weather.slow_max)
         return more + self.random.uniform(weather.delay_min, weather.delay_max)
+
+    def transfer_s(self, source: str, target: str, size: int) -> float:
+        """How long a message of this size occupies its connection."""
+        weather = self.weather
+        if size > MTU_BYTES and (source, target) in weather.small_only:
+            return NEVER_SECONDS
+        return size / NARROW_BYTES_PER_SECOND if (source, target) in weather.narrow else 0.0
+
+    @contextlib.contextmanager
+    def chance_for(self, method: str) -> Iterator[None]:
+        """Give probes a source of chance of their own, so that a seed's other messages do not depend on them."""
+        usual = self.random
+        self.random = self._probe_random if method.endswith("/Probe") else usual
+        try:
+            yield
+        finally:
+            self.random = usual
 
     def later(self, when: float, function: Callable[..., object], *arguments: object) -> None:
         """Call `function` at `when`, whoever lives or dies until then."""
@@ -204,6 +230,8 @@ class SimulatedStream:
             self._break_both()
         else:
             arrives = asyncio.get_running_loop().time() + network.delay(self._here, self._there)
+            if transfer_s := network.transfer_s(self._here, self._there, len(message)):
+                arrives = max(self._free_at, arrives) + transfer_s
             if network.repeats():
                 network.later(arrives + network.random.uniform(0.0, OVERTAKEN_SECONDS), self.other._take, message)
             if network.is_overtaken():
@@ -457,12 +485,14 @@ class SimulatedTransport:
         if self._dead:
             raise TransportError("this process is dead")
         is_cut = network.is_cut(source, target)
-        breaks = not is_cut and network.breaks(source, target)
-        network.sent(source, target, method, message, lost=is_cut or breaks)
+        with network.chance_for(method):
+            breaks = not is_cut and network.breaks(source, target)
+            network.sent(source, target, method, message, lost=is_cut or breaks)
+            delay_s = 0.0 if is_cut else network.delay(source, target)
         if is_cut:
             await asyncio.sleep(CONNECT_SECONDS)
             raise TransportError(f"{target} cannot be reached")
-        await asyncio.sleep(network.delay(source, target))
+        await asyncio.sleep(delay_s + network.transfer_s(source, target, len(message)))
         if breaks:
             raise TransportError(f"the connection to {target} broke")
         if self._dead:

@@ -130,11 +130,11 @@ class _Run:
         for number in range(round(seconds * self._load.rate)):
             await asyncio.sleep(began + (number + random.random()) / self._load.rate - now())
             client = self._clients[number % len(self._clients)]
-            requests.append(asyncio.create_task(_timed(client, operation, body_of(number))))
+            requests.append(asyncio.create_task(timed(client, operation, body_of(number))))
         return await asyncio.gather(*requests)
 
 
-async def _timed(client: SimulatedClient, operation: str, body: dict[str, Any]) -> float:
+async def timed(client: SimulatedClient, operation: str, body: dict[str, Any]) -> float:
     now = asyncio.get_running_loop().time
     began = now()
     try:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
@@ -59,11 +60,13 @@ def run_sick(seed: int, plan: SickPlan | None = None) -> Outcome:
 
 class SickScenario(ItemScenario):
     _plan: SickPlan
+    faults: Mapping[str, Sickness] = SICKNESSES
+    bout_s = BOUT_S
 
     def __init__(self, seed: int, plan: SickPlan, folder: Path) -> None:
         super().__init__(seed, plan, folder)
         self._bouts = 0
-        self.storm.add_kinds({name: partial(self._bout, sickness) for name, sickness in SICKNESSES.items()})
+        self.storm.add_kinds({name: partial(self._bout, sickness) for name, sickness in self.faults.items()})
 
     async def _bout(self, sickness: Sickness, storm: Storm) -> None:
         """Let a node be sick for a while, but no longer than the storm."""
@@ -71,7 +74,7 @@ class SickScenario(ItemScenario):
         self.cluster.trace.note(f"{node.name} falls sick")
         self._bouts += 1
         async with sickness(self.cluster, node):
-            await until(lambda: storm.over, storm.random.uniform(*BOUT_S), step=0.1)
+            await until(lambda: storm.over, storm.random.uniform(*self.bout_s), step=0.1)
         self._bouts -= 1
         self.cluster.trace.note(f"{node.name} recovers")
 

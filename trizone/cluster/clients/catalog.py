@@ -70,6 +70,8 @@ class CatalogClient:
         """The required level of each linked region, which a replicator reports to auto-admin; 0: unknown."""
         self.refusals: Callable[[], list[str]] = list
         """Returns the refused calls that a replicator reports to auto-admin, for the status."""
+        self.broken_links: Callable[[], list[node_pb2.BrokenLink]] = list
+        """Returns a replicator's faulty links to other regions, for the status."""
         self.expiring_certificates: Callable[[], list[common_pb2.ExpiringCertificate]] = list
         """Returns this process's certificates whose renewal is due, for the status."""
         self._refusal: TooOldError | None = None
@@ -197,6 +199,7 @@ class CatalogClient:
             supported_level=SUPPORTED_LEVEL,
             region_levels=self.region_levels,
             refusals=self.refusals(),
+            broken_links=self.broken_links(),
             expiring_certificates=self.expiring_certificates(),
         )
 

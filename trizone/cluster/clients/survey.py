@@ -177,6 +177,7 @@ def _member_only(reply: admin_pb2.StatusReply) -> bytes:
         events=reply.events,
         region=reply.region,
         refusals=reply.refusals,
+        broken_links=reply.broken_links,
         catalog_problems=reply.catalog_problems,
         expiring_certificates=reply.expiring_certificates,
     ).SerializeToString()

@@ -21,12 +21,16 @@ class LeaderContact:
     def __init__(self) -> None:
         self.run = 0
         self.own_runs: deque[int] = deque(maxlen=RUNS_KEPT)
+        self.stream_began_at = NEVER
+        """When the last stream from a leader brought its first message, in the event loop's time."""
         self._until = NEVER
 
     def heard(self, run: int, *, on_stream: bool = False) -> None:
         """Note a message from the leader. On a stream, the contact lasts until `lost`."""
         self.run = run
         self.learn([run])
+        if on_stream and self._until != inf:
+            self.stream_began_at = _now()
         self._until = inf if on_stream else max(self._until, _now() + RECENT_S)
 
     def heard_of(self, run: int) -> None:

@@ -62,8 +62,10 @@ CHECKED = ".Checked"
 ENVELOPE_KEY = "trizone-envelope-bin"
 REFUSED = grpc.StatusCode.FAILED_PRECONDITION
 """The status of a `CallRefusedError`. Its details are the cause, a space and the text."""
-URGENT = ("Peer/Control",)
-"""Methods with a TCP connection of their own, so that their messages never queue behind data."""
+URGENT = ("Peer/Control", "Node/Probe", "Admin/Probe", "Regions/Probe")
+"""Methods with a TCP connection of their own, so that their messages never queue behind data. Large probes are
+bulk traffic too, which gives them yet another.
+"""
 LOOPBACK = ("127.", "localhost:")
 RELOAD_SECONDS = 1.0  # how often certificate files are checked
 RETIRE_SECONDS = 5.0  # grace period for calls that use an older certificate

@@ -1,10 +1,11 @@
-"""Finds a way to a storage node that this process cannot reach, but another node can.
+"""Finds a way to a storage node that this process cannot reach, or only over a narrow or lossy link.
 
-That node then *relays* the whole stream of requests (storagenode/serving/relay.py). No leader moves, so it also works
-when each caller has lost another link. The search runs in the background: a request never waits for a dead node twice.
+Another node then *relays* the whole stream of requests (storagenode/serving/relay.py). No leader moves, so it also
+works when each caller has lost another link. The search runs in the background, so that a request never waits for a
+dead node twice.
 
-The executor opens its streams through `open`, and calls `broken` when one fails. Nodes can relay only once the whole
-cluster supports `Feature.IMPAIRED_NODES`.
+The executor opens its streams through `open`, and calls `broken` or `doubt` when one fails. Nodes can relay only once
+the whole cluster supports `Feature.IMPAIRED_NODES`.
 """
 
 from __future__ import annotations
@@ -20,6 +21,8 @@ from typing import Final
 from trizone.cluster.catalog.topology import NodePlace, Topology
 from trizone.cluster.features import Feature
 from trizone.cluster.net.envelope import Envelope
+from trizone.cluster.net.link_probes import NODE_PROBE, ProbedLink, loop_time
+from trizone.cluster.net.link_quality import LinkFault
 from trizone.cluster.net.transport import Stream, Transport, TransportError
 from trizone.cluster.runtime.tasks import Tasks
 from trizone.cluster.wire import storage_pb2
@@ -55,6 +58,7 @@ class Detours:
         self._changed = changed
         self._relays: dict[int, NodePlace] = {}  # by the node that they lead to
         self._searching: set[int] = set()
+        self._links: dict[int, ProbedLink] = {}  # the direct links that have been in doubt, by node
         self._failed_relays: deque[int] = deque(maxlen=64)  # the latest last
         self._tasks = Tasks()
 
@@ -66,10 +70,17 @@ class Detours:
         """Return whether streams to the node go through another one."""
         return node in self._relays
 
-    def broken(self, node: int) -> None:
-        """Look for a way to a node whose stream has broken or fallen silent, unless that is under way."""
+    def broken(self, node: int, *, was_cut_short: bool = False) -> None:
+        """Give up the node's relay, and look for a way to it. `was_cut_short`: an open stream ended without silence."""
         if (relay := self._relays.pop(node, None)) is not None:
             self._failed_relays.append(relay.id)
+        self.doubt(node, was_cut_short=was_cut_short and relay is None)
+
+    def doubt(self, node: int, *, was_cut_short: bool = False) -> None:
+        """Check the direct link to a node, and look for a better way if it is faulty, unless that is under way."""
+        if was_cut_short and node not in self._relays and (place := self._topology().node(node)) is not None:
+            self._link(place).quality.worked()
+            self._link(place).quality.failed(loop_time())
         if node not in self._searching and self._topology().enabled(Feature.IMPAIRED_NODES):
             self._searching.add(node)
             self._tasks.restarting("detours", partial(self._keep_way_to, node))
@@ -79,31 +90,56 @@ class Detours:
         self._tasks.cancel()
 
     async def _keep_way_to(self, node: int) -> None:
-        """Search, and keep a relay until the direct link works again or there is no way at all."""
-        while (place := self._topology().node(node)) is not None and not await self._answers(place, None):
-            if node not in self._relays:
+        """Keep a relay while the direct link is not sound. End once that is beyond doubt, or there is no way at all."""
+        while (place := self._topology().node(node)) is not None:
+            if await self._is_sound(place):
+                if self._relays.pop(node, None) is not None:
+                    _log.info("%s reaches node %s directly again", self.name, place.name)
+                    self._changed(node)
+                if not self._link(place).quality.is_doubtful(loop_time()):
+                    break
+            elif node not in self._relays:
                 await self._search(place)
-            # Sleep after a failed search too: while the node is in `_searching`, `broken` starts no other.
-            has_relay = node in self._relays
+                if node not in self._relays:
+                    await asyncio.sleep(RECHECK_INTERVAL_S)  # meanwhile `doubt` starts no other search
+                    break
             await asyncio.sleep(RECHECK_INTERVAL_S)
-            if not has_relay:
-                break
         self._searching.discard(node)
-        if self._relays.pop(node, None) is not None and place is not None:
-            _log.info("%s reaches node %s directly again", self.name, place.name)
-            self._changed(node)
+        self._relays.pop(node, None)
 
     async def _search(self, target: NodePlace) -> None:
-        """Adopt the first relay that reaches the target."""
+        """Adopt the first relay that reaches the target. If the target answers directly too, it needs a sound link."""
+        is_faulty = self._link(target).fault in (LinkFault.NARROW, LinkFault.LOSSY)
         for relay in self._candidates(target):
-            if not await self._answers(target, relay):
+            if not await self._answers(target, relay) or (is_faulty and not await self._is_sound(relay)):
                 self._failed_relays.append(relay.id)
                 continue
-            if not await self._answers(target, None):  # else the target has only just started or woken up
-                _log.warning("%s cannot reach node %s, and uses node %s as a relay", self.name, target.name, relay.name)
+            if is_faulty or not await self._is_sound(target):  # else the target has only just started or woken up
+                what = "has a faulty link to" if is_faulty else "cannot reach"
+                _log.warning("%s %s node %s, and uses node %s as a relay", self.name, what, target.name, relay.name)
                 self._relays[target.id] = relay
                 self._changed(target.id)
             return
+
+    async def _is_sound(self, place: NodePlace) -> bool:
+        """Return whether a direct stream to the node opens, and the link is neither narrow nor lossy."""
+        link = self._link(place)
+        if not await self._answers(place, None):
+            link.quality.failed(loop_time())
+            return False
+        if not self._topology().enabled(Feature.LINK_PROBES):
+            return True
+        if not await link.probe(is_stalled=True):
+            return False
+        if link.fault is None and link.quality.is_slow(loop_time()):  # one slow probe is no verdict
+            await link.probe()
+        return link.fault not in (LinkFault.NARROW, LinkFault.LOSSY)
+
+    def _link(self, place: NodePlace) -> ProbedLink:
+        link = self._links.get(place.id)
+        if link is None or link.address != place.address:
+            link = self._links[place.id] = ProbedLink(self._transport, place.address, NODE_PROBE, Envelope(place.id))
+        return link
 
     def _candidates(self, target: NodePlace) -> list[NodePlace]:
         """Return one node of each zone, as a whole zone may be out of reach. Those that have not failed come first."""
@@ -131,7 +167,11 @@ class Detours:
             to = Envelope(target.id, is_bulk=is_bulk)
             return await self._transport.open_stream(target.address, REQUESTS_METHOD, to)
         request = storage_pb2.RelayRequest(
-            cluster_id=self._topology().cluster_id, target=target.id, source=self.name, is_bulk=is_bulk
+            cluster_id=self._topology().cluster_id,
+            target=target.id,
+            source=self.name,
+            is_bulk=is_bulk,
+            fault=self._link(target).fault,
         )
         stream = await self._transport.open_stream(relay.address, RELAY_METHOD, Envelope(relay.id, is_bulk=is_bulk))
         try:

@@ -50,6 +50,7 @@ CALLERS: Mapping[str, frozenset[str]] = {
     "Admin/Recover": frozenset({OPERATOR}),
     "Admin/Rows": frozenset({OPERATOR}),
     "Admin/RollCall": frozenset({STORAGE_NODE, AUTO_ADMIN}),
+    "Admin/Probe": frozenset({STORAGE_NODE, AUTO_ADMIN}),
     "Admin/Claim": frozenset({STORAGE_NODE}),
     "Admin/Runs": frozenset({STORAGE_NODE, AUTO_ADMIN, REPLICATOR}),
     "Admin/Usage": frozenset({STORAGE_NODE}),

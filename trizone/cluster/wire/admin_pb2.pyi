@@ -10,7 +10,7 @@ from typing import ClassVar as _ClassVar, Optional as _Optional, Union as _Union
 DESCRIPTOR: _descriptor.FileDescriptor
 
 class WatchRequest(_message.Message):
-    __slots__ = ("cluster_id", "epoch", "version", "router", "supported_level", "region_levels", "refusals", "expiring_certificates")
+    __slots__ = ("cluster_id", "epoch", "version", "router", "supported_level", "region_levels", "refusals", "broken_links", "expiring_certificates")
     class RegionLevelsEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -25,6 +25,7 @@ class WatchRequest(_message.Message):
     SUPPORTED_LEVEL_FIELD_NUMBER: _ClassVar[int]
     REGION_LEVELS_FIELD_NUMBER: _ClassVar[int]
     REFUSALS_FIELD_NUMBER: _ClassVar[int]
+    BROKEN_LINKS_FIELD_NUMBER: _ClassVar[int]
     EXPIRING_CERTIFICATES_FIELD_NUMBER: _ClassVar[int]
     cluster_id: str
     epoch: int
@@ -33,8 +34,9 @@ class WatchRequest(_message.Message):
     supported_level: int
     region_levels: _containers.ScalarMap[str, int]
     refusals: _containers.RepeatedScalarFieldContainer[str]
+    broken_links: _containers.RepeatedCompositeFieldContainer[_node_pb2.BrokenLink]
     expiring_certificates: _containers.RepeatedCompositeFieldContainer[_common_pb2.ExpiringCertificate]
-    def __init__(self, cluster_id: _Optional[str] = ..., epoch: _Optional[int] = ..., version: _Optional[int] = ..., router: _Optional[_Union[_common_pb2.RouterRecord, _Mapping]] = ..., supported_level: _Optional[int] = ..., region_levels: _Optional[_Mapping[str, int]] = ..., refusals: _Optional[_Iterable[str]] = ..., expiring_certificates: _Optional[_Iterable[_Union[_common_pb2.ExpiringCertificate, _Mapping]]] = ...) -> None: ...
+    def __init__(self, cluster_id: _Optional[str] = ..., epoch: _Optional[int] = ..., version: _Optional[int] = ..., router: _Optional[_Union[_common_pb2.RouterRecord, _Mapping]] = ..., supported_level: _Optional[int] = ..., region_levels: _Optional[_Mapping[str, int]] = ..., refusals: _Optional[_Iterable[str]] = ..., broken_links: _Optional[_Iterable[_Union[_node_pb2.BrokenLink, _Mapping]]] = ..., expiring_certificates: _Optional[_Iterable[_Union[_common_pb2.ExpiringCertificate, _Mapping]]] = ...) -> None: ...
 
 class TableRequest(_message.Message):
     __slots__ = ("cluster_id", "name", "definition", "schema_version", "table_version", "tombstones", "record", "inherits_key")
@@ -249,7 +251,7 @@ class StatusRequest(_message.Message):
     def __init__(self, cluster_id: _Optional[str] = ...) -> None: ...
 
 class StatusReply(_message.Message):
-    __slots__ = ("catalog", "nodes", "routers", "pid", "member", "loads", "archive", "key_problem", "node_failures", "events", "refusals", "catalog_problems", "region", "expiring_certificates")
+    __slots__ = ("catalog", "nodes", "routers", "pid", "member", "loads", "archive", "key_problem", "node_failures", "events", "refusals", "catalog_problems", "region", "broken_links", "expiring_certificates")
     class NodeFailuresEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -270,6 +272,7 @@ class StatusReply(_message.Message):
     REFUSALS_FIELD_NUMBER: _ClassVar[int]
     CATALOG_PROBLEMS_FIELD_NUMBER: _ClassVar[int]
     REGION_FIELD_NUMBER: _ClassVar[int]
+    BROKEN_LINKS_FIELD_NUMBER: _ClassVar[int]
     EXPIRING_CERTIFICATES_FIELD_NUMBER: _ClassVar[int]
     catalog: _common_pb2.CatalogUpdate
     nodes: _containers.RepeatedCompositeFieldContainer[_node_pb2.Report]
@@ -284,8 +287,9 @@ class StatusReply(_message.Message):
     refusals: _containers.RepeatedScalarFieldContainer[str]
     catalog_problems: _containers.RepeatedScalarFieldContainer[str]
     region: str
+    broken_links: _containers.RepeatedCompositeFieldContainer[_node_pb2.BrokenLink]
     expiring_certificates: _containers.RepeatedCompositeFieldContainer[_common_pb2.ExpiringCertificate]
-    def __init__(self, catalog: _Optional[_Union[_common_pb2.CatalogUpdate, _Mapping]] = ..., nodes: _Optional[_Iterable[_Union[_node_pb2.Report, _Mapping]]] = ..., routers: _Optional[_Iterable[_Union[_common_pb2.RouterRecord, _Mapping]]] = ..., pid: _Optional[int] = ..., member: _Optional[_Union[MemberRecord, _Mapping]] = ..., loads: _Optional[_Iterable[_Union[PartitionLoad, _Mapping]]] = ..., archive: _Optional[_Union[ArchiveStatus, _Mapping]] = ..., key_problem: _Optional[str] = ..., node_failures: _Optional[_Mapping[str, str]] = ..., events: _Optional[_Iterable[_Union[ClusterEvent, _Mapping]]] = ..., refusals: _Optional[_Iterable[str]] = ..., catalog_problems: _Optional[_Iterable[str]] = ..., region: _Optional[str] = ..., expiring_certificates: _Optional[_Iterable[_Union[_common_pb2.ExpiringCertificate, _Mapping]]] = ...) -> None: ...
+    def __init__(self, catalog: _Optional[_Union[_common_pb2.CatalogUpdate, _Mapping]] = ..., nodes: _Optional[_Iterable[_Union[_node_pb2.Report, _Mapping]]] = ..., routers: _Optional[_Iterable[_Union[_common_pb2.RouterRecord, _Mapping]]] = ..., pid: _Optional[int] = ..., member: _Optional[_Union[MemberRecord, _Mapping]] = ..., loads: _Optional[_Iterable[_Union[PartitionLoad, _Mapping]]] = ..., archive: _Optional[_Union[ArchiveStatus, _Mapping]] = ..., key_problem: _Optional[str] = ..., node_failures: _Optional[_Mapping[str, str]] = ..., events: _Optional[_Iterable[_Union[ClusterEvent, _Mapping]]] = ..., refusals: _Optional[_Iterable[str]] = ..., catalog_problems: _Optional[_Iterable[str]] = ..., region: _Optional[str] = ..., broken_links: _Optional[_Iterable[_Union[_node_pb2.BrokenLink, _Mapping]]] = ..., expiring_certificates: _Optional[_Iterable[_Union[_common_pb2.ExpiringCertificate, _Mapping]]] = ...) -> None: ...
 
 class MemberRuns(_message.Message):
     __slots__ = ("own", "others", "leads")

@@ -100,14 +100,20 @@ class ImpairmentReport(_message.Message):
     def __init__(self, reason: _Optional[str] = ..., detail: _Optional[str] = ..., hung_s: _Optional[int] = ..., probation_s: _Optional[int] = ..., symptom: _Optional[str] = ..., shortage: _Optional[str] = ..., shortage_detail: _Optional[str] = ...) -> None: ...
 
 class BrokenLink(_message.Message):
-    __slots__ = ("source", "node", "is_relayed")
+    __slots__ = ("source", "node", "is_relayed", "fault", "auto_admin", "target")
     SOURCE_FIELD_NUMBER: _ClassVar[int]
     NODE_FIELD_NUMBER: _ClassVar[int]
     IS_RELAYED_FIELD_NUMBER: _ClassVar[int]
+    FAULT_FIELD_NUMBER: _ClassVar[int]
+    AUTO_ADMIN_FIELD_NUMBER: _ClassVar[int]
+    TARGET_FIELD_NUMBER: _ClassVar[int]
     source: str
     node: int
     is_relayed: bool
-    def __init__(self, source: _Optional[str] = ..., node: _Optional[int] = ..., is_relayed: bool = ...) -> None: ...
+    fault: str
+    auto_admin: str
+    target: str
+    def __init__(self, source: _Optional[str] = ..., node: _Optional[int] = ..., is_relayed: bool = ..., fault: _Optional[str] = ..., auto_admin: _Optional[str] = ..., target: _Optional[str] = ...) -> None: ...
 
 class ClockState(_message.Message):
     __slots__ = ("cluster_id", "process", "node", "calendar", "held_time", "offset_s", "is_agreed", "waiting_s", "age_s")

@@ -42,20 +42,24 @@ class PeerFrame(_message.Message):
     def __init__(self, cluster_id: _Optional[str] = ..., from_node: _Optional[int] = ..., to_node: _Optional[int] = ..., from_incarnation: _Optional[int] = ..., to_incarnation: _Optional[int] = ..., short_of_space: bool = ..., vitals: _Optional[_Union[Vitals, _Mapping]] = ..., has_clients: bool = ..., stamp: _Optional[bytes] = ..., appends: _Optional[_Union[AppendBatch, _Mapping]] = ..., appended: _Optional[_Union[AppendBatchReply, _Mapping]] = ..., votes: _Optional[_Union[Votes, _Mapping]] = ..., beat: _Optional[_Union[Beat, _Mapping]] = ..., beat_reply: _Optional[_Union[BeatReply, _Mapping]] = ..., roll_call: bool = ...) -> None: ...
 
 class Vitals(_message.Message):
-    __slots__ = ("disk_s", "round_trip_s", "late_share", "asks", "outlier_s", "impairment")
+    __slots__ = ("disk_s", "round_trip_s", "late_share", "asks", "outlier_s", "impairment", "transfer_s", "unusable")
     DISK_S_FIELD_NUMBER: _ClassVar[int]
     ROUND_TRIP_S_FIELD_NUMBER: _ClassVar[int]
     LATE_SHARE_FIELD_NUMBER: _ClassVar[int]
     ASKS_FIELD_NUMBER: _ClassVar[int]
     OUTLIER_S_FIELD_NUMBER: _ClassVar[int]
     IMPAIRMENT_FIELD_NUMBER: _ClassVar[int]
+    TRANSFER_S_FIELD_NUMBER: _ClassVar[int]
+    UNUSABLE_FIELD_NUMBER: _ClassVar[int]
     disk_s: float
     round_trip_s: float
     late_share: float
     asks: bool
     outlier_s: float
     impairment: str
-    def __init__(self, disk_s: _Optional[float] = ..., round_trip_s: _Optional[float] = ..., late_share: _Optional[float] = ..., asks: bool = ..., outlier_s: _Optional[float] = ..., impairment: _Optional[str] = ...) -> None: ...
+    transfer_s: float
+    unusable: _containers.RepeatedScalarFieldContainer[int]
+    def __init__(self, disk_s: _Optional[float] = ..., round_trip_s: _Optional[float] = ..., late_share: _Optional[float] = ..., asks: bool = ..., outlier_s: _Optional[float] = ..., impairment: _Optional[str] = ..., transfer_s: _Optional[float] = ..., unusable: _Optional[_Iterable[int]] = ...) -> None: ...
 
 class AppendBatch(_message.Message):
     __slots__ = ("sequence", "appends")

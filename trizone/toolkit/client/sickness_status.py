@@ -9,15 +9,23 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from itertools import islice
+from types import MappingProxyType
 from typing import Final
 
 from trizone.cluster.impairments import REMEDIES, SHORTAGE_REMEDIES, Impairment, Shortage
+from trizone.cluster.net.link_quality import LinkFault
 from trizone.cluster.timekeeping.reporting import process_name
-from trizone.cluster.wire import common_pb2, node_pb2
+from trizone.cluster.wire import admin_pb2, common_pb2, node_pb2
 
 NAMED_MAX: Final = 10
 SLOW_REMEDY: Final = "It keeps its work, because other zones are slow too. Check what they share."
 LINK_REMEDY: Final = "Check the firewall, the routes and the name resolution between the two."
+FAULT_REMEDY: Final = "Check the MTU, the bandwidth and the packet loss between the two."
+_FAULT_TEXTS: Final[dict[str, str]] = {
+    LinkFault.SILENT: "{source} does not reach {target}, which is running.",
+    LinkFault.NARROW: "The link from {source} to {target} passes small messages, but large ones are lost or crawl.",
+    LinkFault.LOSSY: "The connections from {source} to {target} keep breaking.",
+}
 REFUSED_REMEDY: Final = "Some processes refuse each other, which can cause this. Resolve that first."
 
 
@@ -44,12 +52,16 @@ class NodeShortage:
 
 @dataclass(frozen=True)
 class BrokenLink:
-    """The process `source` does not reach the running storage node `target`. Requests go through the node `relay`."""
+    """The process `source` has no usable link to the running process `target`. Requests go through the node `relay`.
+
+    `fault` is "silent" for a link that passes nothing, and otherwise "narrow" or "lossy".
+    """
 
     source: str
     target: str
     relay: str | None
     remedy: str = LINK_REMEDY
+    fault: str = LinkFault.SILENT.value
 
 
 def impaired_nodes(reports: Iterable[node_pb2.Report]) -> tuple[ImpairedNode, ...]:
@@ -81,27 +93,47 @@ def shortages(reports: Iterable[node_pb2.Report]) -> tuple[NodeShortage, ...]:
 
 
 def broken_links(
-    reports: Collection[node_pb2.Report], names: Mapping[int, str], routers: Iterable[common_pb2.RouterRecord]
+    reports: Collection[node_pb2.Report],
+    names: Mapping[int, str],
+    routers: Iterable[common_pb2.RouterRecord],
+    members: Mapping[str, admin_pb2.StatusReply] = MappingProxyType({}),
 ) -> tuple[BrokenLink, ...]:
-    """Return each broken link once. `names` has the nodes' names by id.
+    """Return each broken link once. `names` has the nodes' names by id, and `members` auto-admin's by address.
 
-    A node that neither reports nor is reached through a relay is down, so the links to it are left out.
+    A process that neither reports nor is reached through a relay is down, so the links to it are left out. So are the
+    narrow and lossy links of an impaired node, which has a finding of its own.
     """
     running = {report.node.node for report in reports}
-    relays: dict[tuple[str, str], str | None] = {}  # by broken link (source, target): its relay, if it has one
+    impaired = {report.node.name for report in reports if report.impairment.reason}
+    found: dict[tuple[str, str], BrokenLink] = {}
+
+    def add(source: str, target: str, fault: str, relay: str | None = None) -> None:
+        is_silent = fault in ("", LinkFault.SILENT)
+        if relay or ((source, target) not in found and (is_silent or impaired.isdisjoint((source, target)))):
+            remedy = LINK_REMEDY if is_silent else FAULT_REMEDY
+            found[source, target] = BrokenLink(source, target, relay, remedy, fault or LinkFault.SILENT.value)
+
     for router in routers:
         if router.is_isolated:  # no storage node answers it, so all its links are broken
             address = router.advertised or router.address
-            source = process_name(router.name, address) if address else router.name
-            relays |= {(source, report.node.name): None for report in reports}
-    for report in reports:
-        for link in report.broken_links:
-            ends = link.source, names.get(link.node, str(link.node))
-            if link.is_relayed:  # the reporting node passes the source's requests on
-                relays[ends] = report.node.name
-            elif link.node in running:
-                relays.setdefault(ends, None)
-    return tuple(BrokenLink(source, target, relays[source, target]) for source, target in sorted(relays))
+            for report in reports:
+                add(process_name(router.name, address) if address else router.name, report.node.name, "")
+    told = [(report.node.name, link) for report in reports for link in report.broken_links]
+    told += [("", link) for member in members.values() for link in member.broken_links]
+    for reporter, link in told:
+        if link.is_relayed:  # the reporting node passes the source's requests on
+            add(link.source, names.get(link.node, str(link.node)), link.fault, reporter)
+        elif link.node in running:
+            add(link.source, names.get(link.node, str(link.node)), link.fault)
+        elif link.auto_admin and (link.fault != LinkFault.SILENT or _leads(members.get(link.auto_admin))):
+            add(link.source, f"auto-admin at {link.auto_admin}", link.fault)
+        elif link.target:
+            add(link.source, link.target, link.fault)
+    return tuple(found[ends] for ends in sorted(found))
+
+
+def _leads(member: admin_pb2.StatusReply | None) -> bool:
+    return member is not None and member.member.serving
 
 
 def describe_impairments(
@@ -125,6 +157,7 @@ def describe_impairments(
         yield f"{node.node} is short of {resource}: {node.detail}.", node.remedy
     for link in links[:NAMED_MAX]:
         way = f" Its requests go through {link.relay}." if link.relay else ""
-        yield f"{link.source} does not reach {link.target}, which is running.{way}", link.remedy
+        text = _FAULT_TEXTS.get(link.fault, _FAULT_TEXTS[LinkFault.SILENT])
+        yield text.format(source=link.source, target=link.target) + way, link.remedy
     if others := links[NAMED_MAX:]:
         yield f"{len(others):,} more links are broken.", "trizone status --json lists them all."
