@@ -25,6 +25,7 @@ from trizone.autoadmin.index_delay import IndexDelay
 from trizone.autoadmin.plans.performing import perform
 from trizone.autoadmin.plans.planner import plan_repairs, plan_tables
 from trizone.autoadmin.plans.situation import Rules, Situation
+from trizone.autoadmin.plans.stalls import StallWatch
 from trizone.autoadmin.plans.view import View
 from trizone.cluster.catalog.convert import update_to_wire
 from trizone.cluster.catalog.encoder import CatalogEncoder, with_leader_run
@@ -94,6 +95,7 @@ class Control:
         self.run_id = 0
         """Names this life of the member, and the catalog's branch that it writes."""
         self.view = View(timer_scale=timer_scale)
+        self._stall_watch = StallWatch()
 
     @property
     def topology(self) -> Topology:
@@ -213,6 +215,7 @@ class Control:
             self._serving = serving
             self.inherited = self.topology.at
             self.view = View(timer_scale=self.view.timer_scale)  # a new leader collects fresh reports
+            self._stall_watch = StallWatch()
             self._work.set()  # resume work left by a crash or the previous leader
         for listener in list(self._role_listeners):
             listener()
@@ -248,7 +251,7 @@ class Control:
         topology = self.topology
         if (place := topology.nodes.get(draining)) is not None:
             topology = replace(topology, nodes={**topology.nodes, draining: replace(place, draining=True)})
-        return Situation.of(topology, self.view, self.now(), self._rules)
+        return Situation.of(topology, self.view, self.now(), self._rules, self._stall_watch.stalls)
 
     # --- publishing changes ---
 
@@ -354,7 +357,8 @@ class Control:
             return None
         action, spent, began = None, 0.0, self.now()
         self._repairs_due = self._look_by = began + REPAIR_SECONDS  # in case the plan fails
-        for action in plan_repairs(catalog.topology, self.view, began, self._rules):
+        stalls = self._stall_watch.observe(catalog.topology, self.view, began)
+        for action in plan_repairs(catalog.topology, self.view, began, self._rules, stalls):
             if action is not None:
                 break
             spent += (took := self.now() - began)

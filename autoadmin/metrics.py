@@ -139,6 +139,14 @@ class AutoAdminMetrics(Collector):
         yield _gauge(
             "nodes_filling", "Storage nodes whose disks are so full that replicas should leave.", now.nodes_filling
         )
+        stalled = GaugeMetricFamily(
+            "trizone_autoadmin_repair_stalled_seconds",
+            "For how long the rebuild of a missing copy has made no progress, once that counts as stalled.",
+            labels=("partition", "target"),
+        )
+        for partition, target, seconds in now.stalled_repairs:
+            stalled.add_metric((str(partition), target), seconds)
+        yield stalled
 
 
 class FaultMetrics(Collector):

@@ -450,6 +450,7 @@ class StorageNode:
             lambda: self.plain.is_gone,
             has_key_service=self._seams.ring is not None,
             flush_counts=self.attester.roll_call.flush_counts,
+            copies=self.snapshots.installer.copies,
         )
         self.session = AdminSession(
             clock, self.reports, transport, settings.auto_admins, settings.report_interval, transport.leader

@@ -46,7 +46,9 @@ def plan_balance(situation: Situation, budget: Budget, traffic: Traffic) -> Iter
 
     Only moves off filling disks go on during repairs, or while a node of the zone is away: both distort the loads.
     """
-    zones = [[node.id for node in nodes] for _, nodes in sorted(situation.zones.items()) if len(nodes) > 1]
+    avoided = situation.stalls.avoided
+    zones = [[node.id for node in nodes if node.id not in avoided] for _, nodes in sorted(situation.zones.items())]
+    zones = [nodes for nodes in zones if len(nodes) > 1]
     if not zones or budget.rebuilds <= 0:
         return
     # `URGENCY` lists the kinds of repair. A frozen partition waits for encryption keys, and must not hold up the rest.

@@ -14,6 +14,7 @@ new ones, one at a time.
   Later it is *lost*. A *draining* node is being emptied at an operator's request.
 - A `steady` partition has three full voters, the right leader and no change under way. A *frozen* one cannot change,
   because its leader lacks the encryption keys to finish a split.
+- A *stalled* replica (stalls.py) takes no budget. It is abandoned, unless a repair has no other node for it.
 
 planner.py calls `plan_members`. `choose` (situation.py) returns the candidate nodes for a new replica, best first.
 """
@@ -22,11 +23,22 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Set
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from heapq import merge
 
 from trizone.autoadmin.catalog.actions import AddReplica, ChangeLeaving, Step
-from trizone.autoadmin.plans.situation import VOTERS, Situation, choose, has_vacated, holders, kept_nodes, zones_left
+from trizone.autoadmin.plans.situation import (
+    VOTERS,
+    Situation,
+    choose,
+    has_other_node,
+    has_vacated,
+    holders,
+    kept_nodes,
+    passed_over,
+    zones_left,
+)
+from trizone.autoadmin.plans.stalls import MISSING_COPY
 from trizone.autoadmin.plans.view import LeaderSeen
 from trizone.cluster.catalog.topology import MembershipChange, Partition, PartitionState, ReplicaPlace
 
@@ -51,19 +63,24 @@ class Budget:
     """How much of `rebuilds` a partition takes."""
     vacancies: int = 0
     """Partitions that lack a voter, and so will need a rebuild."""
+    balancing: list[Partition] = field(default_factory=list)
+    """The moves under way that only balance, the largest first. A repair may take their share."""
+    displaced: list[Partition] = field(default_factory=list)
+    """Those whose share this plan has given to a repair, and which must therefore be cancelled."""
 
     @classmethod
     def of(cls, situation: Situation) -> Budget:
         """The configured limits minus the changes in progress.
 
-        Two kinds of change do not count, because they copy nothing and may last long: one that waits for encryption
-        keys, and one of a partition that has a log replica and no leader.
+        Three kinds of change do not count, because they copy nothing and may last long: a stalled one, one that waits
+        for encryption keys, and one of a partition that has a log replica and no leader.
         """
         under_way = [
             partition
             for partition in situation.unsteady
             if situation.is_under_way(partition)
             and not (situation.is_frozen(partition) or situation.awaits_keys(partition))
+            and not situation.stalls.holds_up(partition)
             and (partition.id in situation.leaders or all(map(_is_full, partition.wanted_voters)))
         ]
         stand_ins = sum(_is_stand_in(situation, partition) for partition in under_way)
@@ -73,13 +90,27 @@ class Budget:
         vacancies = sum(
             len(each.wanted_voters) < VOTERS and not situation.is_frozen(each) for each in situation.unsteady
         )
-        return cls(rebuilds, STAND_INS_AT_ONCE - stand_ins, Counter(), share_of, vacancies)
+        moves = [each for each in under_way if each.change is MembershipChange.BALANCE and _may_cancel(situation, each)]
+        moves.sort(key=lambda each: -situation.leaders[each.id].size)
+        return cls(rebuilds, STAND_INS_AT_ONCE - stand_ins, Counter(), share_of, vacancies, moves)
+
+    @property
+    def may_repair(self) -> bool:
+        """Whether a missing copy could be rebuilt now, if need be in place of a move that only balances."""
+        return self.rebuilds + sum(self.share_of(each.id) for each in self.balancing) > 0
+
+    def _make_room_for_repair(self) -> None:
+        while self.rebuilds <= 0 and self.may_repair:
+            self.displaced.append(self.balancing.pop())
+            self.rebuilds += self.share_of(self.displaced[-1].id)
 
     def take(self, step: AddReplica, full_on: int = 0) -> bool:
         """Reserve budget for the step, and return whether there was enough.
 
         `full_on`: for a log replica, the node reserved for the full replica that follows it.
         """
+        if not step.log_only and step.change in MISSING_COPY:
+            self._make_room_for_repair()
         if (self.stand_ins if step.log_only else self.rebuilds) <= 0:
             return False
         if step.log_only:
@@ -91,10 +122,13 @@ class Budget:
 
     def is_spent(self, change: MembershipChange) -> bool:
         """Whether no more changes of this kind can start."""
-        return self.rebuilds <= 0 and (change is not MembershipChange.REPLACE or self.stand_ins <= 0)
+        if change is MembershipChange.REPLACE:
+            return not self.may_repair and self.stand_ins <= 0
+        return self.rebuilds <= 0
 
     def recall(self) -> bool:
         """Reserve budget to catch up an existing replica, and return whether there was enough."""
+        self._make_room_for_repair()
         if self.rebuilds <= 0:
             return False
         self.rebuilds -= 1
@@ -106,6 +140,12 @@ class Budget:
             return False
         self.vacancies += 1
         return True
+
+
+def _may_cancel(situation: Situation, partition: Partition) -> bool:
+    """Whether the partition can fall back to the voters that its leader reports."""
+    leader = situation.settled_leader(partition)
+    return leader is not None and _knows(partition, leader.voters)
 
 
 def _is_stand_in(situation: Situation, partition: Partition) -> bool:
@@ -140,7 +180,7 @@ def plan_members(situation: Situation, budget: Budget) -> Iterator[Step]:
         if situation.awaits_return(partition):  # build no full replica yet, but replace a log replica that falls silent
             yield from _stand_in(situation, partition, [p for p in partition.wanted_voters if p.log_only], budget)
             continue
-        if budget.rebuilds <= 0:
+        if not budget.may_repair:
             continue
         step = _after_stand_in(situation, partition, budget)
         if step is not None and (budget.recall() if isinstance(step, ChangeLeaving) else budget.take(step)):
@@ -149,6 +189,8 @@ def plan_members(situation: Situation, budget: Budget) -> Iterator[Step]:
             yield ChangeLeaving(partition.id, (*partition.leaving, blocking.replica))
     yield from _more(situation, [partition for partition, _ in idle], budget)
     yield from _begun(situation, [partition for partition, _ in idle], budget)
+    for partition in budget.displaced:
+        yield ChangeLeaving(partition.id, _all_but(partition, situation.leaders[partition.id].voters))
 
 
 def _steady_ones_to_change(situation: Situation, change: MembershipChange) -> Iterator[Partition]:
@@ -194,11 +236,12 @@ def _redirected(situation: Situation, partition: Partition, leader: LeaderSeen) 
 
 
 def _delays_repair(situation: Situation, partition: Partition) -> bool:
-    """Whether a move waits for keys while a voter that it would keep is lost, or only balances while one is silent."""
+    """Whether a move stands still while a voter that it would keep is lost, or only balances while one is silent."""
     if partition.change is MembershipChange.BALANCE and any(p.node in situation.coverable for p in partition.replicas):
         return True
     is_move = partition.change is not MembershipChange.REPLACE
-    return is_move and any(map(situation.is_lost, partition.wanted_voters)) and situation.awaits_keys(partition)
+    keeps_lost_voter = is_move and any(map(situation.is_lost, partition.wanted_voters))
+    return keeps_lost_voter and (situation.awaits_keys(partition) or situation.stalls.holds_up(partition))
 
 
 def _is_in_vain(situation: Situation, partition: Partition, joining: ReplicaPlace) -> bool:
@@ -208,7 +251,10 @@ def _is_in_vain(situation: Situation, partition: Partition, joining: ReplicaPlac
     """
     if joining.node in situation.short_of_space:
         return True  # it would hold a share of `rebuilds_at_once` for as long as its disk is full
-    if joining.node in situation.health.hung and _has_other_node(situation, partition, joining):
+    is_stalled = joining.replica in situation.stalls.replicas
+    if is_stalled and (joining.log_only or partition.change is MembershipChange.BALANCE):
+        return True
+    if (is_stalled or joining.node in situation.health.hung) and has_other_node(situation, partition, joining.zone):
         return True
     # An id below all leaving ones is that of the original replica, which is rejoining after its node's return.
     if joining.node in situation.absent and (joining.log_only or joining.replica < min(partition.leaving, default=0)):
@@ -223,13 +269,6 @@ def _is_in_vain(situation: Situation, partition: Partition, joining: ReplicaPlac
         or not stand_ins
         or bool(zones_left(situation, partition, (joining.replica, *stand_ins)))
     )
-
-
-def _has_other_node(situation: Situation, partition: Partition, joining: ReplicaPlace) -> bool:
-    """Whether another node of its zone could take the joining replica. A log replica would leave its node for that."""
-    taken = {place.node for place in partition.replicas if not place.log_only}
-    others = (node.id for node in situation.zones[joining.zone] if node.id not in taken)
-    return any(node in situation.healthy and situation.has_room(node, partition) for node in others)
 
 
 def _returned(situation: Situation, partition: Partition, leader: LeaderSeen) -> list[int] | None:
@@ -297,7 +336,7 @@ def _after_stand_in(situation: Situation, partition: Partition, budget: Budget) 
         if place.replica in partition.leaving
         and _is_full(place)
         and situation.is_usable(place)
-        and place.node not in situation.short_of_space
+        and place.node not in situation.short_of_space | passed_over(situation, partition)
     ]
     apart = [place for place in begun if place.zone not in staying]
     nodes = choose(situation, partition, stand_ins, budget.planned, last_resort=True)
@@ -320,16 +359,15 @@ def _in_the_way(situation: Situation, partition: Partition) -> ReplicaPlace | No
         return None
     (stand_in,) = stand_ins
     spare = set(situation.topology.nodes) - health.lost - kept_nodes(partition, (stand_in.replica,))
-    return (
-        stand_in
-        if not spare and situation.is_usable(stand_in) and situation.has_room(stand_in.node, partition)
-        else None
-    )
+    avoided_zones = {situation.topology.nodes[node].zone for node in passed_over(situation, partition)}
+    is_only_node = not spare or stand_in.zone in avoided_zones
+    is_fit = situation.is_usable(stand_in) and situation.has_room(stand_in.node, partition)
+    return stand_in if is_only_node and is_fit else None
 
 
 def _more(situation: Situation, idle: list[Partition], budget: Budget) -> Iterator[AddReplica]:
     """One replica more for each partition that has too few, as after a forced recovery."""
-    for partition in (each for each in idle if budget.rebuilds > 0 and len(each.wanted_voters) < VOTERS):
+    for partition in (each for each in idle if budget.may_repair and len(each.wanted_voters) < VOTERS):
         for node in choose(situation, partition, (), budget.planned)[:1]:
             step = AddReplica(partition.id, node, (), MembershipChange.NONE)
             if budget.take(step):

@@ -37,6 +37,7 @@ from trizone.autoadmin.plans.situation import (
     is_left_to_recovery,
     preferred_leaders,
 )
+from trizone.autoadmin.plans.stalls import Stalls
 from trizone.autoadmin.plans.traffic import Traffic
 from trizone.autoadmin.plans.view import View
 from trizone.cluster.catalog.record_map import totals, where
@@ -57,7 +58,9 @@ LAZY_BYTES_MAX, LAZY_ENTRIES_MAX = 256 << 10, 1_000
 _Zones = dict[str, list[NodePlace]]
 
 
-def plan_repairs(topology: Topology, view: View, now: float, rules: Rules) -> Iterator[Action | None]:
+def plan_repairs(
+    topology: Topology, view: View, now: float, rules: Rules, stalls: Stalls | None = None
+) -> Iterator[Action | None]:
     """Plan replica and leader moves, and the follow-up steps of moves in progress.
 
     A plan changes each partition at most once, so the next step is based on the updated record.
@@ -65,7 +68,7 @@ def plan_repairs(topology: Topology, view: View, now: float, rules: Rules) -> It
     """
     if not view.nodes:
         return  # no node has reported yet
-    situation = Situation.of(topology, view, now, rules)
+    situation = Situation.of(topology, view, now, rules, stalls)
     yield from situation.prepare()
     budget, traffic = Budget.of(situation), Traffic(situation)
     # The planners are in order of priority: the first step for a partition wins.

@@ -22,6 +22,7 @@ from typing import Literal, TypeAlias
 
 from trizone.autoadmin.plans.disks import Disks
 from trizone.autoadmin.plans.health import Health, health
+from trizone.autoadmin.plans.stalls import Stalls
 from trizone.autoadmin.plans.view import LeaderSeen, View
 from trizone.cluster.catalog.record_map import totals, where
 from trizone.cluster.catalog.recoveries import is_being_recovered
@@ -69,11 +70,12 @@ class Situation:
     health: Health
     rules: Rules
     seen: View = field(default_factory=View)
+    stalls: Stalls = field(default_factory=Stalls)
 
     @classmethod
-    def of(cls, topology: Topology, seen: View, now: float, rules: Rules) -> Situation:
+    def of(cls, topology: Topology, seen: View, now: float, rules: Rules, stalls: Stalls | None = None) -> Situation:
         """Return the situation at `now`, which is a time on the clock of `seen`."""
-        return cls(topology, health(topology, seen, now, rules.replace_after), rules, seen)
+        return cls(topology, health(topology, seen, now, rules.replace_after), rules, seen, stalls or Stalls())
 
     def prepare(self) -> Iterator[None]:
         """Fill the caches that take a pass over all partitions.
@@ -159,7 +161,7 @@ class Situation:
             self.topology.nodes.values(),
             key=lambda it: (
                 it.id not in accepting,
-                it.id in self.impaired,
+                it.id in self.impaired or it.id in self.stalls.avoided,
                 it.id in self.filling,
                 self.loads[it.id],
                 it.name,
@@ -371,9 +373,9 @@ def choose(
     A candidate holds no replica of the partition and shares no zone with a remaining voter. The replaced replica's zone
     is preferred. Other zones qualify only if those zones have no node left. Draining nodes qualify only after that, and
     only with `last_resort`. An empty result means wait for the nodes. `planned` counts the replicas already assigned to
-    each node in this plan.
+    each node in this plan. A node with a stalled replica gets no other, and an avoided one only as its zone's last.
     """
-    occupied = _nodes_of(partition)
+    occupied = _nodes_of(partition) | situation.stalls.nodes | passed_over(situation, partition)
 
     def is_free(node: NodePlace) -> bool:
         return node.id not in occupied and situation.has_room(node.id, partition)
@@ -392,6 +394,19 @@ def choose(
         return node.zone not in replaced_zones, node.id in situation.filling, load, node.name, node.id
 
     return [node.id for node in sorted(free, key=rank)]
+
+
+def has_other_node(situation: Situation, partition: Partition, zone: str) -> bool:
+    """Whether a sound node of the zone could take a new full replica. A log replica would leave its node for that."""
+    taken = {place.node for place in partition.replicas if not place.log_only}.union(situation.stalls.avoided)
+    others = (node.id for node in situation.zones[zone] if node.id not in taken)
+    return any(node in situation.healthy and situation.has_room(node, partition) for node in others)
+
+
+def passed_over(situation: Situation, partition: Partition) -> set[int]:
+    """Return the avoided nodes whose zone has another node for the partition, now or once that is free."""
+    avoided = (situation.topology.nodes.get(node) for node in situation.stalls.avoided)
+    return {node.id for node in avoided if node is not None and has_other_node(situation, partition, node.zone)}
 
 
 def _best_free_nodes(

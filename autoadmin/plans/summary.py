@@ -29,6 +29,8 @@ class Summary:
     nodes_draining: int
     with_log_replica: int = 0
     nodes_filling: int = 0
+    stalled_repairs: tuple[tuple[int, str, float], ...] = ()
+    """For each repair that stands still: its partition, the name of its target, and the seconds."""
 
 
 def summary(situation: Situation) -> Summary:
@@ -44,4 +46,7 @@ def summary(situation: Situation) -> Summary:
         with_log_replica += any(place.log_only for place in wanted)
     health = situation.health
     nodes = len(health.silent), len(health.lost), len(health.draining)
-    return Summary(degraded, sharing, changing, *nodes, with_log_replica, len(situation.filling))
+    places = situation.topology.nodes
+    repairs = (each for each in situation.stalls.replicas.values() if each.is_repair and each.node in places)
+    stalled = tuple((each.partition, places[each.node].name, each.seconds) for each in repairs)
+    return Summary(degraded, sharing, changing, *nodes, with_log_replica, len(situation.filling), stalled)

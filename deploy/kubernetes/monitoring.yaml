@@ -230,6 +230,14 @@ spec:
           annotations:
             summary: "{{ with $labels.region }}{{ . }}: {{ end }}{{ $value }} partitions want a replica on a live node"
             runbook_url: '{{ or $externalLabels.runbook "docs/using/alerts.md" }}#trizonepartitiondegraded'
+        - alert: TrizoneRepairStalled
+          expr: >-
+            max by (region, partition, target) (trizone_autoadmin_repair_stalled_seconds
+            * on (instance) group_left (region) instance:trizone:info) > 120
+          labels: { severity: ticket }
+          annotations:
+            summary: "{{ with $labels.region }}{{ . }}: {{ end }}the rebuild of partition {{ $labels.partition }} on {{ $labels.target }} stands still"
+            runbook_url: '{{ or $externalLabels.runbook "docs/using/alerts.md" }}#trizonerepairstalled'
         - alert: TrizoneZoneShared
           expr: >-
             max by (region) (trizone_autoadmin_partitions_sharing_zone

@@ -27,7 +27,7 @@ from typing import Final
 
 from trizone.cluster.net.envelope import Envelope
 from trizone.cluster.net.transport import TransportError
-from trizone.cluster.wire import replication_pb2
+from trizone.cluster.wire import node_pb2, replication_pb2
 from trizone.dynamo.backoff import Backoff
 from trizone.storagenode.core.store_errors import is_out_of_space
 from trizone.storagenode.replicas.hosted import HostedReplica
@@ -37,6 +37,7 @@ from trizone.storagenode.replicas.replacing.causes import Cause
 from trizone.storagenode.replicas.replacing.replacer import Replacement, has_room
 from trizone.storagenode.replicas.replacing.sources import Offers, choose_sources
 from trizone.storagenode.snapshots.copier import SnapshotCopier
+from trizone.storagenode.snapshots.copy_progress import CopyProgress
 from trizone.storagenode.snapshots.source import METHOD
 from trizone.storagenode.snapshots.walking import RowsDamaged
 from trizone.storagenode.storage.snapshot_folder import Snapshot, SnapshotCorrupt, SnapshotWriter
@@ -96,6 +97,7 @@ class _Fetch:
     is_superseded: bool = False
     """Whether a `mend` waits for this one to end."""
     outcome: FetchOutcome = FetchOutcome.ENDED
+    progress: CopyProgress = field(default_factory=CopyProgress)
     ended: asyncio.Event = field(default_factory=asyncio.Event)
 
 
@@ -133,9 +135,14 @@ class Installer:
         self._log = parts.log
         self._queued = 0  # fetches that wait for a slot
         self._fetches: dict[int, _Fetch] = {}  # by partition
+        self._running: dict[int, _Fetch] = {}  # those of them that hold a slot
         self._unanswered_at: dict[int, float] = {}  # by node, if the last call to it has failed
         self.installed = 0
         self.fetched_bytes = 0
+
+    def copies(self) -> list[node_pb2.CopyReport]:
+        """Return the progress of the fetches that run."""
+        return [each.progress.report(partition, self._clock.boottime()) for partition, each in self._running.items()]
 
     def install(self, hosted: HostedReplica, live_peer: int, has_parent: Callable[[], bool]) -> None:
         """Fetch a snapshot in the background, while the replica wants one and no parent here supplies its state."""
@@ -218,9 +225,11 @@ class Installer:
 
     async def _fetch_and_install(self, hosted: HostedReplica, fetch: _Fetch) -> None:
         hosted.await_snapshot(Cause.PEER)
+        self._running[hosted.partition_id], fetch.progress = fetch, CopyProgress()
         try:
             if (snapshot := await self._fetch(hosted, fetch)) is None:
                 return
+            fetch.progress.installing()
             try:
                 await self._put_in_place(hosted, snapshot)
             except RowsDamaged:  # its source would otherwise offer it again and again
@@ -229,6 +238,7 @@ class Installer:
                 await self._call(hosted, fetch.asked_node, report)
                 raise
         finally:
+            del self._running[hosted.partition_id]
             hosted.stop_awaiting(Cause.PEER)
             fetch.reserved_bytes = 0
 
@@ -340,7 +350,10 @@ class Installer:
             epoch=hosted.replica.epoch,
             only_if_serving=bool(fetch.named) and hosted.is_halted and not hosted.needs_repair,
         )
-        return await self._call(hosted, node, request)
+        reply = await self._call(hosted, node, request)
+        if reply is not None and reply.state in (_Reply.PREPARING, _Reply.PACED):
+            fetch.progress.waited(self._clock.boottime())
+        return reply
 
     async def _call(self, hosted: HostedReplica, node: int, request: _Request) -> _Reply | None:
         if (address := self._peers.address_of(node)) is None:
@@ -384,6 +397,7 @@ class Installer:
                 self._folder.begin, manifest.partition, hosted.replica.replica, manifest.position, manifest.encrypted
             )
         )
+        fetch.progress.began(manifest.size, self._clock.boottime())
         return _Incoming(manifest, encoded, writer)
 
     async def _make_room(self, hosted: HostedReplica, fetch: _Fetch, manifest: Manifest) -> bool:
@@ -434,10 +448,12 @@ class Installer:
             self._level.note_loaded_source()
         await self._executor.run(partial(incoming.writer.write, reply.data, self._copier.sync_bytes))
         self.fetched_bytes += len(reply.data)
+        fetch.progress.received(len(reply.data), self._clock.boottime())
         delay = self._copier.pace.charge(len(reply.data))
         while delay > KEEP_ALIVE_INTERVAL_S:
             await asyncio.sleep(KEEP_ALIVE_INTERVAL_S)
             delay -= KEEP_ALIVE_INTERVAL_S
+            fetch.progress.waited(self._clock.boottime())
             if not self._source_of(hosted, fetch):
                 return
             await self._request_chunk(hosted, fetch, incoming, incoming.manifest.chunks)  # past the end: no data

@@ -170,6 +170,9 @@ class Feature(IntEnum):
     LINK_PROBES = 45
     """Processes answer probes of their links, and a node may be impaired for the reason `failing-links`."""
 
+    COPY_PROGRESS = 46
+    """Nodes report the progress of their copies. Auto-admin would take an older node's long copy for a stalled one."""
+
 
 SUPPORTED_LEVEL = int(max(Feature))
 """The highest level that this version can read."""

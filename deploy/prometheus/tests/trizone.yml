@@ -282,6 +282,29 @@ tests:
       - eval_time: 15m
         alertname: TrizonePartitionDegraded
         exp_alerts: []
+  - name: TrizoneRepairStalled fires
+    interval: 1m
+    external_labels: { runbook: "https://docs.example.com/runbook" }
+    input_series:
+      - { series: 'trizone_autoadmin_info{instance="a1:9090",region="us-east-1"}', values: "1x10" }
+      - { series: 'trizone_autoadmin_repair_stalled_seconds{instance="a1:9090",partition="7",target="a-2"}', values: "20+60x10" }
+    alert_rule_test:
+      - eval_time: 3m
+        alertname: TrizoneRepairStalled
+        exp_alerts:
+          - exp_labels: { severity: ticket, region: us-east-1, partition: "7", target: a-2 }
+            exp_annotations:
+              summary: "us-east-1: the rebuild of partition 7 on a-2 stands still"
+              runbook_url: https://docs.example.com/runbook#trizonerepairstalled
+  - name: TrizoneRepairStalled stays silent
+    interval: 1m
+    input_series:
+      - { series: 'trizone_autoadmin_info{instance="a1:9090",region="us-east-1"}', values: "1x10" }
+      - { series: 'trizone_autoadmin_repair_stalled_seconds{instance="a1:9090",partition="7",target="a-2"}', values: "20 80 stale" }
+    alert_rule_test:
+      - eval_time: 3m
+        alertname: TrizoneRepairStalled
+        exp_alerts: []
   - name: TrizoneZoneShared fires
     interval: 1m
     external_labels: { runbook: "https://docs.example.com/runbook" }

@@ -178,6 +178,7 @@ def _member_only(reply: admin_pb2.StatusReply) -> bytes:
         region=reply.region,
         refusals=reply.refusals,
         broken_links=reply.broken_links,
+        stalled_nodes=reply.stalled_nodes,
         catalog_problems=reply.catalog_problems,
         expiring_certificates=reply.expiring_certificates,
     ).SerializeToString()

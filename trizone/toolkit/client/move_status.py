@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
+from math import ceil
+from types import MappingProxyType
 
 from trizone.cluster.catalog.partition_record import MoveReason
 from trizone.cluster.catalog.splits import INTERNAL_NAME
-from trizone.cluster.wire import common_pb2
+from trizone.cluster.wire import admin_pb2, common_pb2, node_pb2
 
 MOVES_NAMED = 10
 _EXPLANATIONS: Mapping[str, str] = {
@@ -27,7 +29,10 @@ _EXPLANATIONS: Mapping[str, str] = {
 
 @dataclass(frozen=True)
 class MoveStatus:
-    """A move under way. `kind` is replica or leader, and `source` and `target` are the names of nodes."""
+    """A move under way. `kind` is replica or leader, and `source` and `target` are the names of nodes.
+
+    The last four members describe the download of a replica's snapshot. They are None while none runs, or if unknown.
+    """
 
     table: str
     partition: int
@@ -35,22 +40,66 @@ class MoveStatus:
     source: str
     target: str
     reason: str
+    copied_bytes: int | None = None
+    total_bytes: int | None = None
+    bytes_per_second: int | None = None
+    remaining_seconds: int | None = None
 
 
 def moves_of(
-    record: common_pb2.PartitionRecord, table: str, leader: str | None, names: Mapping[int, str], fit: frozenset[int]
+    record: common_pb2.PartitionRecord,
+    table: str,
+    leader: str | None,
+    names: Mapping[int, str],
+    fit: frozenset[int],
+    copies: Mapping[tuple[int, int], node_pb2.CopyReport] = MappingProxyType({}),
 ) -> Iterator[MoveStatus]:
-    """Yield the moves of one partition. `names` are those of all nodes by id, and only `fit` ones take over leaders."""
+    """Yield the moves of one partition. `names` are those of all nodes by id, and only `fit` ones take over leaders.
+
+    `copies` are the running downloads, by node and partition.
+    """
     places = {place.replica: place.node for place in record.replicas}
     nodes = {replica: names.get(node, str(node)) for replica, node in places.items()}
     # Ids rise, so the oldest leaving replica is the original. A newer one alone is left from a cancelled move.
     old, new = min(record.leaving, default=0), max(nodes.keys() - record.leaving, default=0)
     if record.change and old in nodes and old < new:
         reason = record.move_reason or record.Change.Name(record.change).lower()
-        yield MoveStatus(table, record.partition, "replica", nodes[old], nodes[new], reason)
+        progress = _progress(copies.get((places[new], record.partition)))
+        yield MoveStatus(table, record.partition, "replica", nodes[old], nodes[new], reason, *progress)
     may_lead = places.get(record.preferred_leader) in fit and record.preferred_leader not in record.leaving
     if leader and may_lead and (target := nodes[record.preferred_leader]) != leader:
         yield MoveStatus(table, record.partition, "leader", leader, target, record.leader_reason or "preferred")
+
+
+def _progress(copy: node_pb2.CopyReport | None) -> tuple[int | None, int | None, int | None, int | None]:
+    if copy is None or not copy.total_bytes:
+        return None, None, None, None
+    left, rate = max(copy.total_bytes - copy.received_bytes, 0), copy.bytes_per_second
+    return copy.received_bytes, copy.total_bytes, rate, ceil(left / rate) if rate else None
+
+
+def _describe_progress(move: MoveStatus) -> str:
+    if move.copied_bytes is None or move.total_bytes is None or move.bytes_per_second is None:
+        return ""
+    if move.copied_bytes >= move.total_bytes:
+        return f" All {move.total_bytes / 1e6:,.1f} MB are copied, and are being installed."
+    left = "" if move.remaining_seconds is None else f", with about {move.remaining_seconds:,} s to go"
+    copied = f"{move.copied_bytes / 1e6:,.1f} of {move.total_bytes / 1e6:,.1f} MB"
+    return f" {copied} are copied at {move.bytes_per_second / 1e6:,.2f} MB/s{left}."
+
+
+def stall_warnings(members: Iterable[admin_pb2.StatusReply], names: Mapping[int, str]) -> Iterator[str]:
+    """Yield a warning with its remedy for each node whose new replicas have made no progress."""
+    for each in (node for member in members for node in member.stalled_nodes if node.node in names):
+        if each.stalled_s:
+            ids = ", ".join(map(str, sorted(each.stalled_s)[:MOVES_NAMED]))
+            what = f"have stood still for up to {max(each.stalled_s.values()):,} s (partitions {ids})"
+        else:
+            what = f"made no progress, so auto-admin avoids it for another {each.avoided_s:,} s"
+        yield (
+            f"New replicas on {names[each.node]} {what}. "
+            "Check its disk, and the firewall and the MTU between it and the other nodes. A restart ends the wait."
+        )
 
 
 def describe_moves(moves: Sequence[MoveStatus], limit: int = MOVES_NAMED) -> Iterator[str]:
@@ -61,6 +110,6 @@ def describe_moves(moves: Sequence[MoveStatus], limit: int = MOVES_NAMED) -> Ite
         move = f"moves from {each.source} to {each.target} ({each.reason}){why}"
         if each.source == each.target:  # a node with an empty disk joins as a new one, under its old name
             move = f"is rebuilt on {each.target}"
-        yield f"{what} of partition {each.partition} of {each.table or INTERNAL_NAME} {move}."
+        yield f"{what} of partition {each.partition} of {each.table or INTERNAL_NAME} {move}.{_describe_progress(each)}"
     if len(moves) > limit:
         yield f"trizone status --details lists all {len(moves):,} moves."

@@ -31,7 +31,7 @@ from trizone.toolkit.client.backup_status import BackupAge, backup_age, describe
 from trizone.toolkit.client.certificate_status import CertificateWarning, certificate_warnings, describe_certificates
 from trizone.toolkit.client.clock_status import ClockProblem, clock_problems
 from trizone.toolkit.client.link_status import TroubledLink, links_in_trouble
-from trizone.toolkit.client.move_status import MoveStatus, moves_of
+from trizone.toolkit.client.move_status import MoveStatus, moves_of, stall_warnings
 from trizone.toolkit.client.node_warnings import node_warnings, router_warnings
 from trizone.toolkit.client.paging_status import NoPrefetch, no_prefetch
 from trizone.toolkit.client.recovery_status import RecoveryStatus, describe_recovery, recovery_status
@@ -275,7 +275,11 @@ def status_of(endpoint: str, survey: Survey, launched: Sequence[ProcessRecord] =
         clocks=clock_problems(reports.values()),
         impaired=impaired_nodes(reports.values()),
         broken_links=tuple(replace(link, remedy=REFUSED_REMEDY) for link in links) if refusals else links,
-        node_warnings=(*node_warnings(nodes, reports, region), *router_warnings(_routers(members.values()), nodes)),
+        node_warnings=(
+            *node_warnings(nodes, reports, region),
+            *router_warnings(_routers(members.values()), nodes),
+            *stall_warnings(members.values(), node_names),
+        ),
         scheduled_backup=backup_age(members.values()),
         upgrade_held=bool(UPGRADES.get(records, HELD)),
         absent_nodes=tuple(sorted(node.name for node in nodes if node.name not in names)),
@@ -296,8 +300,9 @@ def _moves(
     records = {record.partition: record for record in catalog.partitions}
     names = {node.node: node.name for node in catalog.nodes}
     fit = frozenset(node for node, report in reports.items() if not report.impairment.reason)
+    copies = {(node, each.partition): each for node, report in reports.items() for each in report.copies}
     for each in shown:
-        yield from moves_of(records[each.partition], each.table, each.leader, names, fit)
+        yield from moves_of(records[each.partition], each.table, each.leader, names, fit, copies)
 
 
 def _problems(

@@ -1,0 +1,136 @@
+"""Finds the new replicas that make no progress, and the nodes to avoid because of them. Pure.
+
+A joining replica *advances* when its log or its applied position grows, or while it lacks nothing. One that waits for a
+snapshot also advances while any copy on its node does, since a node runs only a few at once. Its clock runs only while
+its leader serves and has made it a learner: otherwise the delay is not its node's fault.
+
+After `STALLED_AFTER_S` it is *stalled*, and its node is *avoided* for a time that doubles with each repetition. This is
+kept in memory only. Another leader of auto-admin finds it out again.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass, field
+from functools import cached_property
+from math import ceil
+from typing import Final, NamedTuple
+
+from trizone.autoadmin.plans.view import NodeSeen, View
+from trizone.cluster.catalog.topology import MembershipChange, Partition, ReplicaPlace, Topology
+from trizone.cluster.features import Feature
+from trizone.cluster.wire import admin_pb2, node_pb2
+
+STALLED_AFTER_S: Final = 20.0
+"""Several times what a call for a chunk may take."""
+COPY_IDLE_S: Final = 6
+"""A copy advances if its node has heard of it this recently. A source that makes one wait answers more often."""
+AVOIDED_MIN_S, AVOIDED_MAX_S = 60.0, 1800.0
+"""A node that has not been avoided for the longest time begins with the shortest again."""
+MISSING_COPY: Final = (MembershipChange.REPLACE, MembershipChange.NONE)
+"""The changes during which a partition lacks a copy. NONE adds one after a forced recovery."""
+
+
+class Stall(NamedTuple):
+    """A stalled replica. It `is_repair` if its partition lacks a copy meanwhile."""
+
+    partition: int
+    node: int
+    seconds: float
+    is_repair: bool
+
+
+@dataclass(frozen=True)
+class Stalls:
+    """The stalled replicas by id, and for each avoided node the seconds that are left."""
+
+    replicas: Mapping[int, Stall] = field(default_factory=dict)
+    avoided: Mapping[int, float] = field(default_factory=dict)
+
+    @cached_property
+    def nodes(self) -> frozenset[int]:
+        """The nodes that have a stalled replica."""
+        return frozenset(each.node for each in self.replicas.values())
+
+    def holds_up(self, partition: Partition) -> bool:
+        """Return whether a replica that the partition wants is stalled."""
+        return any(place.replica in self.replicas for place in partition.wanted_voters)
+
+    def to_wire(self) -> list[admin_pb2.StalledNode]:
+        """Return the avoided nodes for the status."""
+        found = {
+            node: admin_pb2.StalledNode(node=node, avoided_s=ceil(left_s)) for node, left_s in self.avoided.items()
+        }
+        for each in self.replicas.values():
+            found[each.node].stalled_s[each.partition] = int(each.seconds)
+        return list(found.values())
+
+
+class _Avoidance(NamedTuple):
+    until: float
+    seconds: float
+    incarnation: int
+
+
+class StallWatch:
+    """Remembers when each joining replica last advanced. `stalls` is the result of the last `observe`."""
+
+    def __init__(self) -> None:
+        self.stalls = Stalls()
+        self._advanced: dict[int, tuple[tuple[int, int], float]] = {}  # by replica: its positions, and since when
+        self._avoidances: dict[int, _Avoidance] = {}  # by node
+
+    def observe(self, topology: Topology, view: View, now: float) -> Stalls:
+        """Compare the nodes' latest reports with the earlier ones."""
+        before, self._advanced = self._advanced, {}
+        stalled = {}
+        for partition, place, leader in _learners(topology, view, now):
+            seen = view.nodes[place.node]
+            own = seen.replicas.get(partition.id) or node_pb2.ReplicaReport(lacks_state=True)
+            # The log of a replica without a state may grow for good, and still be of no use.
+            positions = (0, 0) if own.lacks_state else (own.position, own.applied)
+            known, since = before.get(place.replica, (positions, now))
+            if known != positions or _is_excused(own, leader, seen):
+                since = now
+            self._advanced[place.replica] = positions, since
+            if now - since >= STALLED_AFTER_S * view.timer_scale:
+                is_repair = partition.change in MISSING_COPY
+                stalled[place.replica] = Stall(partition.id, place.node, now - since, is_repair)
+        self._update_avoidances(stalled, view, now)
+        avoided = {node: each.until - now for node, each in self._avoidances.items() if each.until > now}
+        self.stalls = Stalls(stalled, avoided)
+        return self.stalls
+
+    def _update_avoidances(self, stalled: Mapping[int, Stall], view: View, now: float) -> None:
+        """Avoid the nodes of stalled replicas. Forgive those that have restarted, or have long been well."""
+        for node, each in list(self._avoidances.items()):
+            has_restarted = node in view.nodes and view.nodes[node].report.incarnation != each.incarnation
+            if has_restarted or now - each.until > AVOIDED_MAX_S:
+                del self._avoidances[node]
+        for node in {each.node for each in stalled.values()}:
+            last = self._avoidances.get(node)
+            seconds = AVOIDED_MIN_S if last is None else last.seconds
+            if last is not None and last.until <= now:
+                seconds = min(2 * seconds, AVOIDED_MAX_S)
+            self._avoidances[node] = _Avoidance(now + seconds, seconds, view.nodes[node].report.incarnation)
+
+
+def _learners(
+    topology: Topology, view: View, now: float
+) -> Iterator[tuple[Partition, ReplicaPlace, node_pb2.ReplicaReport]]:
+    """Yield each wanted replica on a live node that a serving leader has as a learner, with that leader's report."""
+    if not topology.enabled(Feature.COPY_PROGRESS):  # an older node does not report its copies
+        return
+    live = view.live(now)
+    for id_, leader in view.leaders().items():
+        if leader.learners and leader.serving and (partition := topology.partitions.get(id_)) is not None:
+            for place in partition.wanted_voters:
+                if place.replica in leader.learners and place.node in live:
+                    yield partition, place, view.nodes[leader.node].replicas[id_]
+
+
+def _is_excused(own: node_pb2.ReplicaReport, leader: node_pb2.ReplicaReport, seen: NodeSeen) -> bool:
+    """Return whether the replica waits for a copy that advances or for its keys, or has caught up."""
+    if own.lacks_state:
+        return any(each.HasField("idle_s") and each.idle_s <= COPY_IDLE_S for each in seen.report.copies)
+    return own.locked or own.position >= leader.position
