@@ -8,6 +8,7 @@ ENDURANCE = "endurance: they take minutes, sweep many seeds, or need an idle mac
 
 EXCEPTIONS = {
     DOWNLOADS: (
+        "tests/chaos/hosts/*",
         "tests/clients/*",
         "tests/integration/console/test_requests.py::test_copied_cloudformation_*passes_the_linter",
         "tests/integration/console/test_requests.py::test_copied_terraform_creates_the_same_table",
@@ -20,8 +21,6 @@ EXCEPTIONS = {
         "tests/chaos/disks/test_gray_disks.py::test_nothing_is_lost_while_disks_of_leaders_stall_and_fail",
         "tests/chaos/disks/test_log_bound.py::test_one_busy_partition_of_many_does_not_outgrow_the_log",
         "tests/chaos/disks/test_sick_nodes.py::test_a_load_a_backup_and_a_restore_beside_a_busy_core_impair_nobody",
-        "tests/chaos/hosts/test_generated_servers.py::*",
-        "tests/chaos/hosts/test_nine_hosts.py::test_nine_hosts_keep_every_write",
         "tests/chaos/joined/test_joined.py::test_all_features_keep_their_promises_together",
         "tests/chaos/test_elections.py::test_no_election_in_ten_minutes_of_load",
         "tests/chaos/test_healing.py::test_drained_removed_lost_and_wiped_nodes_cost_no_acknowledged_write",

@@ -1,77 +1,27 @@
-"""The servers of docs/running/by-hand.md, with that page's commands, files and settings.
-
-Each server has its own network, host name, /etc/trizone, /opt/trizone and /var/lib/trizone. Copying the package stands
-in for pip. In place of systemd, the test runs the unit's command as an unprivileged user, and never restarts it.
-"""
+"""The servers of docs/running/by-hand.md, with that page's commands, files and settings."""
 
 from __future__ import annotations
 
 import asyncio
-import compileall
-import os
 import re
 import shutil
-import subprocess
-import sys
 import tomllib
 from pathlib import Path
-from textwrap import dedent
 
-import pytest
-
-from tests.chaos.harness.deployment import Deployment, Version, role_of
-from tests.chaos.harness.zones import HUB_ADDRESS, RUN, DistantZones, require_delay, require_zones
-from tests.support.doc_commands import blocks, page
+from tests.chaos.harness.deployment import Deployment, role_of
+from tests.chaos.harness.zones import DistantZones
+from tests.chaos.hosts.machine import Machine
+from tests.chaos.hosts.site import BALANCER, block, clone_and_run
+from tests.support.doc_commands import page
+from tests.support.waiting import eventually_async
 
 INSTALL = page("docs/running/by-hand.md", "Nine servers")
-UNIT = dict(re.findall(r"(?m)^(\w+)=(.*)", page("deploy/systemd/trizone@.service")))
 ADMINS = [f"admin-{number}" for number in (1, 2, 3)]
 NODES = [f"node-{number}" for number in range(1, 7)]
-SPARE, BALANCER = "node-7", "db"
+SPARE = "node-7"
 ZONE = {host: f"zone-{'cab'[int(host[-1]) % 3]}" for host in (*ADMINS, *NODES, SPARE)}
-USER = 65534
-AS_USER = ("setpriv", f"--reuid={USER}", f"--regid={USER}", "--clear-groups", "--no-new-privs", "--pdeathsig=KILL")
-INSTALLED: Version = (*AS_USER, "env", UNIT["Environment"], UNIT["ExecStart"].split()[0])
-_FOLDERS = ("etc", "opt", "var/lib")
-_ENTER = f"""
-for folder in {" ".join(_FOLDERS)}; do
-    mount -n -t overlay overlay -o "lowerdir=$0/../common/$folder:/$folder" "/$folder"
-    mount -n --bind "$0/$folder" "/$folder/trizone"
-done
-hostname "${{0##*/}}"; cd /; exec "$@"
-"""
-
-
-def require_servers(*, with_s3: bool = True) -> None:
-    """Skip where something is missing."""
-    require_zones()
-    require_delay()
-    for tool, source in {"weed": "tools/seaweed", "haproxy": "Debian: haproxy", "ping": "Debian: iputils-ping"}.items():
-        if not shutil.which(tool) and (with_s3 or tool != "weed"):
-            pytest.skip(f"{tool} is not on the PATH ({source})")
-    overlay = ["unshare", "--mount", "mount", "-n", "-t", "overlay", "overlay", "-o", "lowerdir=/opt:/etc", "/etc"]
-    if subprocess.run(overlay, capture_output=True).returncode:
-        pytest.skip("overlay file systems cannot be mounted here")
-    as_user = ["env", *AS_USER, "env"]  # setpriv still opens its own command with root's rights
-    if subprocess.run([*as_user, sys.executable, "-c", "import lmdb"], capture_output=True).returncode:
-        pytest.skip(f"another user cannot run {sys.executable}: create .venv with a Python that everyone may read")
-
-
-def block(text: str, language: str, containing: str) -> str:
-    """The only code block with these words."""
-    (found,) = (each for each in blocks(text, language) if containing in each)
-    return dedent(found)
-
-
-def build(checkout: Path, folder: Path) -> Path:
-    """What /opt/trizone holds of this version. Its dependencies are those of the test."""
-    shutil.copytree(checkout / "trizone", folder / "lib/trizone")
-    compileall.compile_dir(folder / "lib", quiet=1)
-    (folder / "bin").mkdir()
-    script = folder / "bin/trizone"
-    script.write_text(f'#!/bin/sh\nPYTHONPATH=/opt/trizone/lib exec "{sys.executable}" -P -m trizone "$@"\n')
-    script.chmod(0o755)
-    return folder
+SECRETS = "/root/secrets"
+"""The folder on the first server in which the operator creates keys and certificates."""
 
 
 def processes_on(*hosts: str) -> list[str]:
@@ -83,45 +33,30 @@ def host_of(process: str) -> str:
 
 
 class Servers(Deployment):
-    """`secrets` is the folder in which the operator creates keys and certificates."""
+    """Its processes are units, which `launch`, `stop` and `cut_off` start and end."""
 
-    def __init__(self, data: Path, network: DistantZones) -> None:
+    def __init__(self, data: Path, network: DistantZones, machines: dict[str, Machine]) -> None:
         super().__init__(data)
-        self.network, self.secrets = network, data / "secrets"
-        addresses = {host: network.address(host) for host in ZONE} | {BALANCER: HUB_ADDRESS, "s3": HUB_ADDRESS}
-        self.addresses = {f"{host}.example.com": address for host, address in addresses.items()}
-        self.secrets.mkdir(parents=True)
-        for folder in _FOLDERS:
-            (data / "common" / folder / "trizone").mkdir(parents=True)
-            for host in (*ZONE, BALANCER):
-                (data / host / folder).mkdir(parents=True)
-                os.chown(data / host / folder, USER, USER)
-        names = {"localhost": "127.0.0.1"} | self.addresses
-        (data / "common/etc/hosts").write_text("".join(f"{address} {name}\n" for name, address in names.items()))
-        (data / "common/etc/resolv.conf").write_text("nameserver 127.0.0.1\n")
+        self.network, self.machines = network, machines
+        self.secrets = machines[ADMINS[0]].root / SECRETS.lstrip("/")
+        self.secrets.mkdir()
 
-    def command(self, version: Version, name: str) -> list[str]:
-        arguments = [] if name == BALANCER else UNIT["ExecStart"].replace("%i", role_of(name)).split()[1:]
-        return self._on(host_of(name), *version, *arguments)
-
-    async def shell(self, script: str, host: str = ADMINS[0], folder: Path | str = "/etc/trizone") -> str:
+    async def shell(self, script: str, host: str = ADMINS[0], folder: str = "/etc/trizone") -> str:
         """Run commands as root. They must succeed."""
-        command = self._on(host, "sh", "-ec", f'cd "{folder}"\n{script}')
-        ended = await asyncio.to_thread(subprocess.run, command, capture_output=True, text=True, timeout=120)
-        print(f"{host}# {script.strip()}\n{ended.stdout}{ended.stderr}")
-        assert ended.returncode == 0, ended.stdout + ended.stderr
-        return ended.stdout
+        return await self.machines[host].shell(f"cd {folder}\n{script}")
 
     async def operate(self, command: str, host: str = ADMINS[0]) -> str:
         """Run a command of the manual with a router's settings."""
         return await self.shell(f"{command} --config cluster.toml --config router.toml", host)
 
-    def install(self, built: Path, *hosts: str) -> None:
-        """Step 1. Like pip, this replaces the files under running processes."""
-        for host in hosts:
-            for former in (self.data / host / "opt").iterdir():
-                shutil.rmtree(former)
-            shutil.copytree(built, self.data / host / "opt", copy_function=os.link, dirs_exist_ok=True)
+    async def install(self, checkout: Path, *hosts: str) -> None:
+        """Step 1."""
+        await clone_and_run([self.machines[host] for host in hosts], checkout, block(INSTALL, "sh", "useradd"))
+
+    async def upgrade(self, checkout: Path, *hosts: str) -> None:
+        """Run only pip, which keeps the unit, and replaces the files under running processes."""
+        (pip,) = (line for line in block(INSTALL, "sh", "useradd").splitlines() if "pip" in line)
+        await clone_and_run([self.machines[host] for host in hosts], checkout, pip)
 
     def configure(self, host: str) -> None:
         """Step 3: copy the files that its table lists, and adapt its settings."""
@@ -146,29 +81,41 @@ class Servers(Deployment):
         for name in names:
             self.settings[name] = tomllib.loads(self._append(host_of(name), f"{role_of(name)}.toml", text).read_text())
 
-    def start_balancer(self) -> None:
+    async def launch(self, *names: str) -> None:
+        """Step 4. Wait until these processes are ready."""
+
+        async def are_ready() -> bool:
+            return None not in [await self.get(name, "/readyz") for name in names]
+
+        await self._for_units("chown trizone: /etc/trizone/*; systemctl enable --now $unit", names)
+        await eventually_async(are_ready, f"{names} are ready", timeout=180)
+
+    async def stop(self, *names: str) -> None:
+        await self._for_units("systemctl stop $unit; ! systemctl is-failed --quiet $unit", names)
+
+    async def cut_off(self, *names: str) -> None:
+        """Kill these processes, and keep systemd from starting them again."""
+        await self._for_units("systemctl kill --signal=KILL $unit; systemctl stop $unit", names)
+
+    async def start_balancer(self) -> None:
         """Step 6."""
-        settings = self._append(BALANCER, "haproxy.cfg", block(INSTALL, "haproxy", "listen"))
-        self.spawn(("setpriv", "--pdeathsig=KILL", "haproxy", "-db", "-n", "100", "-f", str(settings)), BALANCER)
+        (self.machines[BALANCER].root / "etc/haproxy/haproxy.cfg").write_text(block(INSTALL, "haproxy", "listen"))
+        await self.machines[BALANCER].shell("systemctl reload haproxy")
 
     def erase_disks(self, *hosts: str) -> None:
         for host in hosts:
-            for folder in (self.data / host / "var/lib").iterdir():
+            for folder in self.machines[host].state.iterdir():
                 shutil.rmtree(folder)
 
+    async def _for_units(self, script: str, names: tuple[str, ...]) -> None:
+        await asyncio.gather(
+            *(self.machines[host_of(name)].shell(f"unit=trizone@{role_of(name)}\n{script}") for name in names)
+        )
+
     def _append(self, host: str, file: str, text: str) -> Path:
-        path = self.data / host / "etc" / file
+        path = self.machines[host].root / "etc/trizone" / file
+        path.parent.mkdir(exist_ok=True)
         with path.open("a") as opened:
             opened.write(text)
         path.chmod(0o400)
-        os.chown(path, USER, USER)
         return path
-
-    def _on(self, host: str, *command: str) -> list[str]:
-        """As under systemd, each process has a session, and so a share of the CPU, of its own."""
-        namespace = self.network.hub if host == BALANCER else self.network.namespace(host)
-        variables = (f"PATH=/opt/trizone/bin:{os.environ['PATH']}", "HOME=/var/lib/trizone")
-        return [
-            *("setsid", "nsenter", f"--net={RUN / namespace}", "unshare", "--mount", "--uts", "sh", "-ec", _ENTER),
-            *(str(self.data / host), "env", "-i", "AWS_EC2_METADATA_DISABLED=true", *variables, *command),
-        ]

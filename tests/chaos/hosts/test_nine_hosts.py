@@ -8,12 +8,13 @@ from __future__ import annotations
 import asyncio
 import json
 import re
-import socket
+import shutil
 import statistics
+import subprocess
 import time
 from collections import Counter
 from collections.abc import AsyncIterator, Iterator
-from contextlib import ExitStack, asynccontextmanager
+from contextlib import asynccontextmanager
 from datetime import datetime
 from functools import partial
 from pathlib import Path
@@ -23,34 +24,20 @@ import pytest
 from tests.chaos.harness.http_client import GaveUp
 from tests.chaos.harness.load import FILLING, TABLE, Boto3Client, Load, create_table, under_load, values_found
 from tests.chaos.harness.report import Report
-from tests.chaos.harness.zones import HUB_ADDRESS, DistantZones
-from tests.chaos.hosts.servers import (
-    ADMINS,
-    INSTALL,
-    INSTALLED,
-    NODES,
-    SPARE,
-    ZONE,
-    Servers,
-    block,
-    build,
-    host_of,
-    processes_on,
-    require_servers,
-)
+from tests.chaos.harness.zones import HUB_ADDRESS
+from tests.chaos.hosts.servers import ADMINS, INSTALL, NODES, SECRETS, SPARE, ZONE, Servers, host_of, processes_on
+from tests.chaos.hosts.site import DELAY_MS, ENDPOINT, block, booted, release
 from tests.simulation.checkers.restores import BOUND_S, recovery_request
 from tests.support.doc_commands import lines, page
-from tests.support.launching import version_at
 from tests.support.seaweed import KEY, SECRET, Seaweed
 from tests.support.sources import ROOT
 from tests.support.waiting import eventually_async
 from trizone.cluster.features import SUPPORTED_LEVEL
 from trizone.scenario.checkers.ledger import Ledger
 
-pytestmark = [pytest.mark.soak(minutes=5), pytest.mark.timeout(900)]
+pytestmark = [pytest.mark.soak(minutes=10), pytest.mark.timeout(2400)]
 
-ENDPOINT = "https://db.example.com"
-DELAY_MS, WRITERS, WRITES_PER_STEP = 1, 2, 30
+WRITERS, WRITES_PER_STEP = 2, 30
 ARCHIVE_LAG_S_MAX = 12
 """The most that the loss of all disks may cost, by backups.md."""
 ENCRYPTING_S_MAX = 40 + 90 + 10
@@ -58,20 +45,17 @@ ENCRYPTING_S_MAX = 40 + 90 + 10
 
 
 @pytest.fixture
-def servers(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Servers]:
-    require_servers()
-    network = DistantZones(ZONE, DELAY_MS, tmp_path)
-    servers, resolve = Servers(tmp_path / "servers", network), socket.getaddrinfo
-    monkeypatch.setattr(socket, "getaddrinfo", lambda host, *rest: resolve(servers.addresses.get(host, host), *rest))
-    monkeypatch.setenv("AWS_EC2_METADATA_DISABLED", "true")
-    monkeypatch.setenv("no_proxy", "*")
-    with ExitStack() as stack:
-        stack.callback(network.remove)
-        network.create()
-        stack.enter_context(network.inside())
-        stack.callback(servers.erase_disks, *ZONE)  # the preallocated logs are large
-        stack.callback(lambda: servers.kill(*servers.processes))
-        yield servers
+def old(tmp_path: Path) -> Path:
+    return release("288832b", tmp_path / "source")
+
+
+@pytest.fixture
+def servers(old: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Servers]:  # noqa: ARG001
+    for tool, source in {"weed": "tools/seaweed", "ping": "Debian: iputils-ping"}.items():
+        if not shutil.which(tool):
+            pytest.skip(f"{tool} is not on the PATH ({source})")
+    with booted(tmp_path, monkeypatch, ZONE) as (network, machines):
+        yield Servers(tmp_path, network, machines)
 
 
 @pytest.fixture
@@ -84,9 +68,7 @@ def archive(servers: Servers) -> Iterator[str]:
         yield settings.replace("8333", s3.endpoint.rpartition(":")[2])
 
 
-async def test_nine_hosts_keep_every_write(servers: Servers, archive: str, tmp_path: Path, report: Report) -> None:
-    version_at("288832b", tmp_path / "source")
-    old, new = build(tmp_path / "source", tmp_path / "old"), build(ROOT, tmp_path / "new")
+async def test_nine_hosts_keep_every_write(servers: Servers, archive: str, old: Path, report: Report) -> None:
     await measure_delay(servers, report)
     key, secret = await install(servers, old, archive)
     authority = str(servers.secrets / "certs/ca.pem")
@@ -100,9 +82,9 @@ async def test_nine_hosts_keep_every_write(servers: Servers, archive: str, tmp_p
     async with under_load(load, [client] * WRITERS, seed=1):
         await progress(client, load)
         async with step("upgrade and encrypt"):
-            await upgrade(servers, new)
+            await upgrade(servers, ROOT)
         async with step("add a node"):
-            await add_node(servers, new)
+            await add_node(servers, ROOT)
         async with step("drain and remove a node"):
             await remove_node(servers)
         async with step("replace a disk"):
@@ -112,9 +94,9 @@ async def test_nine_hosts_keep_every_write(servers: Servers, archive: str, tmp_p
             await create_table(client, "on-two-zones")
             await client.call("UpdateContinuousBackups", recovery_request("on-two-zones"))
         load.stopping, lost = True, time.monotonic()
-        servers.kill(*servers.settings)
+        await servers.cut_off(*servers.settings)
         servers.erase_disks(*ZONE)
-        await servers.start(INSTALLED, *servers.settings)
+        await servers.launch(*servers.settings)
 
     restored = await restore(servers)
     assert await faults(client, load, restored - BOUND_S, restored) == []
@@ -124,7 +106,7 @@ async def test_nine_hosts_keep_every_write(servers: Servers, archive: str, tmp_p
     command = block(INSTALL, "sh", "table hot").replace("orders", TABLE)
     await servers.shell(command.replace("=KEY", f"={key}").replace("=SECRET", f"={secret}"))
     assert not holds_plain_items(servers, *ZONE)
-    assert not [name for name in servers.processes if "Traceback" in servers.log(name)]
+    assert not [host for host in ZONE if "Traceback" in await servers.machines[host].journal("trizone*")]
 
 
 # --- procedures ---
@@ -132,15 +114,15 @@ async def test_nine_hosts_keep_every_write(servers: Servers, archive: str, tmp_p
 
 async def install(servers: Servers, version: Path, archive: str) -> list[str]:
     """Returns the access key and secret of a user in the catalog, whom the restore must bring back too."""
-    servers.install(version, *ADMINS, *NODES)
-    await servers.shell(block(INSTALL, "sh", "cluster init"), folder=servers.secrets)
+    await servers.install(version, *ADMINS, *NODES)
+    await servers.shell(block(INSTALL, "sh", "cluster init"), folder=SECRETS)
     for host in (*ADMINS, *NODES):
         servers.configure(host)
     servers.add_settings(archive, *processes_on(*ADMINS))
-    await servers.start(INSTALLED, *servers.settings)
+    await servers.launch(*servers.settings)
     await servers.healthy()
     await servers.shell(block(INSTALL, "sh", "trizone status"))
-    servers.start_balancer()
+    await servers.start_balancer()
     return re.findall(r"AWS_\w+=(\S+)", await servers.operate("trizone user create root --admin"))
 
 
@@ -148,14 +130,14 @@ async def upgrade(servers: Servers, version: Path) -> None:
     assert await servers.gauge("feature_level") < SUPPORTED_LEVEL
     assert holds_plain_items(servers, *NODES)
     await synced(servers, *servers.settings)
-    await asyncio.to_thread(servers.install, version, *ADMINS, *NODES)
-    await servers.shell(block(page("docs/running/encryption.md"), "sh", "key create --file"), folder=servers.secrets)
+    await servers.upgrade(version, *ADMINS, *NODES)
+    await servers.shell(block(page("docs/running/encryption.md"), "sh", "key create --file"), folder=SECRETS)
     encrypt(servers, *ADMINS, *NODES)
     leader = await eventually_async(partial(leading_admin, servers), "auto-admin has a leader")
     admins = sorted(servers.names("autoadmin"), key=lambda name: name == leader)
     for name in (*admins, *servers.names("storagenode"), *servers.names("router")):
         await servers.stop(name)
-        await servers.start(INSTALLED, name)
+        await servers.launch(name)
         await synced(servers, name)
     await servers.reaches("feature_level", SUPPORTED_LEVEL)
     await shows(servers, "trizone tables", rf"{TABLE} .* on$", timeout=ENCRYPTING_S_MAX, step=2.0)
@@ -170,11 +152,11 @@ def encrypt(servers: Servers, *hosts: str) -> None:
 
 
 async def add_node(servers: Servers, version: Path) -> None:
-    await servers.shell(f"trizone certs issue storagenode {SPARE}", folder=servers.secrets)
-    servers.install(version, SPARE)
+    await servers.shell(f"trizone certs issue storagenode {SPARE}", folder=SECRETS)
+    await servers.install(version, SPARE)
     servers.configure(SPARE)
     encrypt(servers, SPARE)
-    await servers.start(INSTALLED, SPARE)
+    await servers.launch(SPARE)
     await shows(servers, "trizone node list", rf"{SPARE} +zone-a +live +[1-9]")
     await servers.reaches("partitions_changing", 0)
 
@@ -192,9 +174,9 @@ async def remove_node(servers: Servers) -> None:
 async def replace_disk(servers: Servers) -> None:
     node = await busiest(servers, "node-2", "node-5")
     former = (await nodes(servers))[node]["id"]
-    servers.kill(node)
+    await servers.cut_off(node)
     servers.erase_disks(node)
-    await servers.start(INSTALLED, node)
+    await servers.launch(node)
     await shows(servers, "trizone status", rf"{TABLE} +ok ")
 
     async def forgotten() -> bool:
@@ -212,12 +194,12 @@ async def zone_down(servers: Servers) -> AsyncIterator[None]:
     hosts = set(map(host_of, names))
     for host in hosts:
         servers.network.partition(host)
-    servers.kill(*names)
+    await servers.cut_off(*names)
     yield
     await shows(servers, "trizone status", rf"{TABLE} +degraded ", min(set(ADMINS) - hosts))
     for host in hosts:
         servers.network.heal(host)
-    await servers.start(INSTALLED, *names)
+    await servers.launch(*names)
     await servers.healthy()
     await synced(servers, *servers.settings)
 
@@ -237,7 +219,9 @@ async def restore(servers: Servers) -> float:
 
 async def measure_delay(servers: Servers, report: Report) -> None:
     for source, target in (("node-1", "node-4"), ("node-1", "node-2"), ("node-2", "node-3"), ("node-3", "node-1")):
-        printed = await servers.shell(f"ping -n -c 50 -i 0.01 {target}.example.com", source)
+        ping = ["ping", "-n", "-c", "50", "-i", "0.01", servers.network.address(target)]
+        command = ["ip", "netns", "exec", servers.network.namespace(source), *ping]
+        printed = await asyncio.to_thread(subprocess.check_output, command, text=True)
         times = [float(each) for each in re.findall(r"time=(\S+)", printed)]
         expected = 0 if ZONE[source] == ZONE[target] else 2 * DELAY_MS
         assert statistics.median(times) >= expected  # wirefilter lets a few packets pass up to 1 ms early
@@ -277,7 +261,7 @@ async def busiest(servers: Servers, *names: str) -> str:
 
 
 def holds_plain_items(servers: Servers, *hosts: str) -> bool:
-    files = (path for host in hosts for path in (servers.data / host).glob("var/lib/storagenode/log/*"))
+    files = (path for host in hosts for path in servers.machines[host].state.glob("storagenode/log/*"))
     return any(FILLING.encode() in path.read_bytes() for path in files)
 
 
