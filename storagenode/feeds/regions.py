@@ -157,6 +157,8 @@ class Regions:
         """Hear the request's roll call, and add what it asks about this partition's history and the other region's."""
         partition, roll_call = hosted.partition, hosted.partition.roll_call
         reply.epoch, end = partition.applied.epoch, partition.readers.span.end
+        if request.unheard_ms:
+            self._stale_items.record_silence(hosted, request.number, request.unheard_ms / 1000)
         if request.HasField("roll_call") and request.roll_call.epoch == reply.epoch:
             led, testimonies = self._of(hosted), request.roll_call.testimonies
             if not roll_call.hear(request.number, testimonies, hosted.partition_id, hosted.keys, sealed=bool(end)):

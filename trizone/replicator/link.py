@@ -141,6 +141,7 @@ class Link:
         self._confirm_at = 0.0
         self._term: int | None = None  # the leader's term, to which both positions belong
         self._roll_call_at = 0.0
+        self._heard_at = host.clock.boottime()  # the last roll call, or this link's start
         self._has_announced = False
         self._failures = self._quiet_retries = 0
         self._has_seen_seal = False
@@ -235,9 +236,13 @@ class Link:
         return reply.changes
 
     async def _poll_backlog(self, table: Table, partition: Partition) -> storage_pb2.RegionReply:
-        """Ask the leader how many changes the region lacks, for the status. After a gap, the last figures stay."""
-        self._backlog_polled_at = self._host.clock.boottime()
-        read = storage_pb2.ReadRegion(number=self.key.number, taken=self._delivered_position)
+        """Ask the leader how many changes the region lacks, for the status. After a gap, the last figures stay.
+
+        This also tells a new leader for how long the region has been silent.
+        """
+        now = self._backlog_polled_at = self._host.clock.boottime()
+        unheard_ms = int((now - self._heard_at) * 1000)
+        read = storage_pb2.ReadRegion(number=self.key.number, taken=self._delivered_position, unheard_ms=unheard_ms)
         state = (await self._host.requests.call(Call.to(partition, table, read))).region
         self.state.cut_off = state.cut_off
         if not state.cut_off:
@@ -252,7 +257,8 @@ class Link:
         epoch = (await self._poll_backlog(table, partition)).epoch
         state = await self._host.attester.roll_call(table, entry, partition, epoch)
         interval_s = REFILL_ROLL_CALL_INTERVAL_S if awaits_comparison(table, entry) else ROLL_CALL_INTERVAL_S
-        self._roll_call_at = self._host.clock.boottime() + interval_s
+        self._heard_at = self._host.clock.boottime()
+        self._roll_call_at = self._heard_at + interval_s
         self.state.went_back = self.state.is_unconfirmed = state.went_back
         if state.term != self._term:
             self._term, self._delivered_position, self._confirmed_position = state.term, 0, 0

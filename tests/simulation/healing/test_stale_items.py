@@ -193,9 +193,43 @@ def test_a_refill_without_its_peer_refuses_for_a_minute(refilled_s):
             await asyncio.sleep(11)
             assert not await refuses(table)
             await leader_in_west(table).crash()
+            await asyncio.sleep(25)  # a replicator's call to the lost region lasts 20 s
             assert not await refuses(table)
             await table.mend()
             assert await until(lambda: refuses(table), HEALS_S, 0.5), "the peer is back, and the items are still stale"
+
+    lose_peer()
+
+
+async def elect(table):
+    await leader_in_west(table).crash()
+
+
+async def split(table):
+    await table.split(WEST)
+
+
+async def restart(table):
+    await table.stop(WEST)
+    await table.regions.start()
+
+
+@pytest.mark.parametrize("change", [elect, split, restart])
+@pytest.mark.slow
+def test_a_new_leader_does_not_cut_the_minute_short(change):
+    @story()
+    async def lose_peer(table):
+        await go_back(table)
+        with comparisons_held():
+            await table.mend()
+            await asyncio.sleep(70)
+            table.cut(WEST)
+            await change(table)
+            for _ in range(9):
+                await asyncio.sleep(5)
+                assert is_refusal(await once(table, "UpdateItem", adding(1)))
+            await asyncio.sleep(25)
+            assert not await refuses(table)
 
     lose_peer()
 
