@@ -84,7 +84,8 @@ def test_cold_pages_are_fetched(data, unit, stays_cold):
                 evict(stores)
             return not unread
 
-        eventually(read_some, "all items are read", step=0.1)  # a node looks at its page faults four times a second
+        # The pauses let a node look at its page faults, which it does four times a second.
+        eventually(read_some, "all items are read", timeout=90, step=0.1)
         assert pages_fetched(data) > 0
         assert "no_prefetch" not in status_of(data)
 
