@@ -1,16 +1,19 @@
 """Over real connections, the writes of clients that have gone do not replace later, acknowledged ones."""
 
 import json
+import shutil
 import socket
 import struct
+import subprocess
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import closing
+from contextlib import closing, contextmanager
 from itertools import product
 from urllib.parse import urlsplit
 
 import pytest
 from botocore import xform_name
 
+from tests.support.sources import ROOT
 from tests.support.waiting import eventually
 from tests.support.writes import ITEM_WRITES
 from trizone import Cluster
@@ -95,3 +98,34 @@ def test_an_abandoned_write_does_not_replace_a_later_one(zones, region):
         for each in later:
             each.result()
         assert values(client) == {key["id"]["S"]: "later" for key in keys}
+
+
+@contextmanager
+def balancer_of_compose(endpoint, folder):
+    """Run haproxy with the defaults of Compose's file in front of one router, and yield its endpoint."""
+    defaults, _ = (ROOT / "deploy/haproxy/haproxy.cfg").read_text().split("\nresolvers ")
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        proxy = f"listen routers\n bind fd@{listener.fileno()}\n server router {urlsplit(endpoint).netloc}\n"
+        (folder / "haproxy.cfg").write_text(defaults + proxy)
+        command = ["haproxy", "-db", "-n", "100", "-f", folder / "haproxy.cfg"]
+        with subprocess.Popen(command, pass_fds=[listener.fileno()]) as process:
+            try:
+                yield f"http://127.0.0.1:{listener.getsockname()[1]}"
+            finally:
+                process.terminate()
+
+
+@pytest.mark.skipif(not shutil.which("haproxy"), reason="haproxy is not installed (Debian: haproxy)")
+def test_the_balancer_of_compose_serves_a_half_closed_client_and_passes_a_close_on(tmp_path):
+    with Cluster(lazy_partitions=False) as cluster, balancer_of_compose(cluster.endpoint, tmp_path) as endpoint:
+        create(cluster.client())
+        with socket.create_connection(("127.0.0.1", urlsplit(endpoint).port), timeout=10) as half:
+            half.sendall(b"GET / HTTP/1.1\r\nhost: localhost\r\n\r\n")
+            half.shutdown(socket.SHUT_WR)
+            assert half.recv(1 << 16).startswith(b"HTTP/1.1 200")
+
+        for zone in "ab":
+            cluster.faults.cut_zone(EAST + zone)
+        with send_each_write(endpoint, EAST, "closed"):
+            eventually(lambda: calls_in_flight(cluster, EAST))
+        eventually(lambda: not calls_in_flight(cluster, EAST), "the router gives the writes up", timeout=10)
