@@ -43,6 +43,7 @@ from trizone.dynamo.checksum import crc32
 from trizone.dynamo.errors import ApiError, internal, overloaded, unknown_operation
 from trizone.dynamo.table import Table
 from trizone.router.admin.call_tap import CallTap
+from trizone.router.admin.failed_requests import FailedRequests
 from trizone.router.admin.request_audit import RequestAudit
 from trizone.router.admin.request_history import RequestHistory
 from trizone.router.admin.routes import AdminRoute, check_body_size
@@ -118,6 +119,7 @@ class Gateway:
         self.arns = Arns(context.region, context.account_id)
         self.guard = guard
         self.observer = observer
+        self.failures = FailedRequests(observer.answered_by_table)
         self.audit = audit
         self._faults = faults
         self._admin_routes = (

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import TYPE_CHECKING, Final
 
@@ -81,6 +82,13 @@ class RequestMetrics:
 
     def _is_on_items(self, operation: str) -> bool:
         return operation in self._operations and self._operations[operation].spec.members is not None
+
+    def answered_by_table(self) -> Counter[str]:
+        """Return the number of answers so far by table. The empty name has those for several tables or none."""
+        counts: Counter[str] = Counter()
+        for (table, _), (successes, _, errors, _) in self._tables.items():
+            counts[table] += int(successes + errors)
+        return counts
 
     def item_totals(self) -> Counts:
         """Return the counts of all reads and writes of items so far.

@@ -11,7 +11,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from contextlib import suppress
 from functools import partial
 from typing import TYPE_CHECKING, Any, Protocol
@@ -20,6 +20,7 @@ from msgspec.structs import replace
 
 from trizone.api.arns import Arns
 from trizone.api.http.messages import NO_REPLY, HttpRequest, HttpResponse, Respond, with_reason
+from trizone.api.table_names import table_name
 from trizone.cluster.monitoring import request_feed, usage_feed
 from trizone.cluster.monitoring.audit import AdminChange
 from trizone.cluster.requests.call import TableLockedError
@@ -33,6 +34,7 @@ from trizone.dynamo.throttling import PROVISIONED_EXCEEDED, THROTTLING
 from trizone.router.access.authorization import ReadNeeded, UnknownTable
 from trizone.router.admin.call_tap import CallTap, described_parts, record_usage
 from trizone.router.admin.changes import READ_BYTES_MAX, api_change
+from trizone.router.admin.failed_requests import FailedRequests
 from trizone.router.admin.request_audit import RequestAudit
 from trizone.router.admin.request_history import RequestHistory, attempts_of, timing_of
 from trizone.router.admin.request_records import DESCRIBED_BYTES_MAX, attempt_of, shortened, tables_of
@@ -49,6 +51,8 @@ if TYPE_CHECKING:
 FALLBACK_PROTOCOL = JsonProtocol("")
 """Encodes the errors of requests that belong to no API."""
 _THROTTLES = (PROVISIONED_EXCEEDED, THROTTLING, "RequestLimitExceeded")
+PATIENCE_MIN_S = 1.0
+"""A client that leaves sooner has not given the cluster its chance."""
 _NO_BODY: dict[str, Any] = {}  # placeholder until the body is decoded; never modified
 _log = logging.getLogger("trizone.router.gateway")  # the whole pipeline logs under one name
 
@@ -63,6 +67,10 @@ class Observer(Protocol):
         """
         ...
 
+    def answered_by_table(self) -> Mapping[str, int]:
+        """Return the number of responses so far, by table."""
+        ...
+
 
 class HandlerHost(Protocol):
     """What a handler needs from the `Gateway`, which this module cannot import without a cycle."""
@@ -75,6 +83,7 @@ class HandlerHost(Protocol):
     observer: Observer
     audit: RequestAudit
     history: RequestHistory
+    failures: FailedRequests
     slow_s: float
     trails: CallTrails
     feed: request_feed.RequestFeed
@@ -259,6 +268,8 @@ class RequestHandler:
         trail = gateway.trails.pop(self.request_id, None)
         # Time for which the operation held its answer on purpose does not make the request slow.
         is_slow = seconds + received.waited - held_s >= gateway.slow_s
+        if self._is_cluster_s_fault(status, trail, seconds + received.waited - held_s):
+            self._count_failure(trail, self._started_at + seconds)
         if not (is_slow or error or gateway.feed.watched):
             return
         is_shed = received.is_refused or error in _THROTTLES
@@ -276,6 +287,21 @@ class RequestHandler:
             gateway.history.add(record, self._started_at + seconds, is_shed=is_shed)
         if gateway.feed.watched and not self._began_unwatched():
             gateway.feed.add(record, record.weight)
+
+    def _is_cluster_s_fault(self, status: int, trail: CallTrail | None, seconds: float) -> bool:
+        """Return whether the request has failed, wholly or in part, and neither its client nor a fault is the cause."""
+        if self.faults:
+            return False
+        if self._received.has_left:
+            return seconds >= PATIENCE_MIN_S
+        return status >= 500 or (status == 200 and trail is not None and trail.failed_at is not None)
+
+    def _count_failure(self, trail: CallTrail | None, now: float) -> None:
+        topology, name = self.context.catalog.topology, self.body.get("TableName")
+        step = trail and (trail.failed_at or next(reversed(trail.steps), None))
+        table = topology.table_named(table_name(name)) if type(name) is str else step and topology.table(step.table)
+        node = step and topology.node(step.node)
+        self._gateway.failures.add(table.name if table else "", node.name if node else "", now)
 
     def _description(
         self, status: int, error: str, message: str, seconds: float, *, is_brief: bool

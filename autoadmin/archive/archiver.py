@@ -42,6 +42,7 @@ from trizone.cluster.archive.catalog_copy import (
 from trizone.cluster.archive.encoding import ArchiveDamagedError, encode_document
 from trizone.cluster.archive.folder import names_in
 from trizone.cluster.archive.records import BACKUPS, OWN, ROOTS, ArchivedPeriod, ArchiveRoot, ReadingJob, new_root_name
+from trizone.cluster.catalog.acknowledgements import BACKUP_GAP, FAILED_JOB, ROLLBACK, event_id
 from trizone.cluster.catalog.jobs import JOBS
 from trizone.cluster.features import Feature
 from trizone.cluster.objects.store import ObjectStore, ObjectStoreError
@@ -292,14 +293,17 @@ class Archiver:
             yield self._problem
         elif self._stacks is not None and self._stacks.problem:
             yield self._stacks.problem
-        yield from self._fork_report()
+        yield from (text for _, text in self._fork_report())
         yield from self._pin_reports()
         for table_id, each in self.tables.items():
             table = self._context.control.topology.live_table(table_id)
             name = f"Deleted table {table_id}" if table is None else f"Table {table.name}"
             yield from (f"{name}: {problem}" for problem in each.problems())
-        yield from self._failed_jobs()
-        yield from self._moved_backups()
+        yield from (text for _, text in (*self._failed_jobs(), *self._moved_backups()))
+
+    def past_events(self) -> dict[str, str]:
+        """Return those of the `problems` that tell of a past event, by its id. An operator may acknowledge them."""
+        return dict((*self._fork_report(), *self._failed_jobs(), *self._moved_backups()))
 
     def _pin_reports(self) -> Iterator[str]:
         """Yield a message about each fork that pins this history."""
@@ -311,20 +315,21 @@ class Archiver:
                 f"keep their space. If you no longer need that cluster, stop it and delete {PINS}{fork} in the archive"
             )
 
-    def _moved_backups(self) -> Iterator[str]:
-        """Yield a message, for a week, about each backup of a deleted table that lacks the table's last moments."""
+    def _moved_backups(self) -> Iterator[tuple[str, str]]:
+        """Yield an id and a message, for a week, for each backup that lacks a deleted table's last moments."""
         for key, backup in BACKUPS.all(self._context.control.topology.records).items():
             gaps = {"the table was locked": backup.locked_s, "objects in the archive were damaged": backup.lost_s}
             causes = " and ".join(cause for cause in gaps if gaps[cause] > 0)
             gap_s = sum(gaps.values())
             if causes and abs(self._context.clock.wall() - backup.created - gap_s) < 7 * REPORTED_S:
                 yield (
+                    event_id(BACKUP_GAP, key),
                     f"The system backup {key} lacks the last {gap_s:.3f} s before its table's deletion, "
-                    f"because {causes}"
+                    f"because {causes}",
                 )
 
-    def _fork_report(self) -> Iterator[str]:
-        """Yield a message if this history has forked recently, or may still need its parent."""
+    def _fork_report(self) -> Iterator[tuple[str, str]]:
+        """Yield an id and a message if this history has forked recently, or may still need its parent."""
         root = ROOTS.get(self._context.control.topology.records, OWN)
         if root is None or root.fork is None:
             return
@@ -336,12 +341,13 @@ class Archiver:
             needed = ". It may still need the former folder"
         if needed or abs(self._context.clock.wall() - fork.time) < REPORTED_S:
             yield (
+                event_id(ROLLBACK, root.name),
                 f"The cluster was rolled back, or a copy was started: {fork.reason}. Its history has forked from "
-                f"clusters/{fork.parents[0]}, which it leaves alone, and continues in clusters/{root.name}{needed}"
+                f"clusters/{fork.parents[0]}, which it leaves alone, and continues in clusters/{root.name}{needed}",
             )
 
-    def _failed_jobs(self) -> Iterator[str]:
-        """Yield a message about each job that has recently failed on damage which no table's task reports.
+    def _failed_jobs(self) -> Iterator[tuple[str, str]]:
+        """Yield an id and a message for each job that has recently failed on damage which no table's task reports.
 
         Such damage is in another cluster's folder, or in no single object.
         """
@@ -352,7 +358,8 @@ class Archiver:
             is_reported = key in examined and job.damaged_object  # by the task that checks that object
             if is_damage and not is_reported and abs(now - job.ended) < REPORTED_S:
                 source = job.details(ReadingJob).archived
-                yield f"The {job.kind} of {job.subject} from clusters/{source and source.root} failed: {job.note}"
+                text = f"The {job.kind} of {job.subject} from clusters/{source and source.root} failed: {job.note}"
+                yield event_id(FAILED_JOB, key), text
 
     def lag_s(self) -> float:
         """Return the age of the oldest change that the archive may lack, of the tables that are not locked."""

@@ -354,4 +354,7 @@ class ArchiveService:
             status.tables = sum(needs.follows for needs in self._needs().values())
             status.lag_seconds = archiver.lag_s()
             status.problems.extend(itertools.islice(archiver.problems(), PROBLEMS_SHOWN))
+            status.past_events.update(
+                {id_: text for id_, text in archiver.past_events().items() if text in status.problems}
+            )
         return status

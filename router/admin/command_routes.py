@@ -12,6 +12,7 @@ from trizone.api.http.messages import HttpRequest
 from trizone.cluster.catalog.splits import SPLIT_METHOD
 from trizone.cluster.clients.commands import (
     PATH,
+    AcknowledgeEvents,
     AdminCommand,
     AdminConnection,
     ChangeUpgrade,
@@ -37,6 +38,7 @@ RELAYED: Final[tuple[type[AdminCommand[Any]], ...]] = (
     ManageNodes,
     DetachTable,
     ChangeUpgrade,
+    AcknowledgeEvents,
 )
 """None of them reads or changes users."""
 _INSTEAD: Final = "name the cluster with --config or --data"
@@ -51,6 +53,8 @@ def command_routes(connect: Callable[[], AdminConnection], guard: Guard | None, 
             _require_signature(guard, request, "Managing nodes")
         if kind is ChangeUpgrade and guard is not None:
             _require_signature(guard, request, "Holding or finishing an upgrade")
+        if kind is AcknowledgeEvents and guard is not None:
+            _require_signature(guard, request, "Acknowledging a warning")
         # The router forwards the command under its own certificate, whose role must allow the call.
         if kind is SplitPartition and has_role and not may_call(ROUTER, SPLIT_METHOD):
             raise validation(f"With mutual TLS a split needs the operator's certificate; {_INSTEAD}")

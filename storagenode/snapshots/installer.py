@@ -37,7 +37,7 @@ from trizone.storagenode.replicas.replacing.causes import Cause
 from trizone.storagenode.replicas.replacing.replacer import Replacement, has_room
 from trizone.storagenode.replicas.replacing.sources import Offers, choose_sources
 from trizone.storagenode.snapshots.copier import SnapshotCopier
-from trizone.storagenode.snapshots.copy_progress import CopyProgress
+from trizone.storagenode.snapshots.download_progress import DownloadProgress
 from trizone.storagenode.snapshots.source import METHOD
 from trizone.storagenode.snapshots.walking import RowsDamaged
 from trizone.storagenode.storage.snapshot_folder import Snapshot, SnapshotCorrupt, SnapshotWriter
@@ -97,7 +97,7 @@ class _Fetch:
     is_superseded: bool = False
     """Whether a `mend` waits for this one to end."""
     outcome: FetchOutcome = FetchOutcome.ENDED
-    progress: CopyProgress = field(default_factory=CopyProgress)
+    progress: DownloadProgress = field(default_factory=DownloadProgress)
     ended: asyncio.Event = field(default_factory=asyncio.Event)
 
 
@@ -225,7 +225,7 @@ class Installer:
 
     async def _fetch_and_install(self, hosted: HostedReplica, fetch: _Fetch) -> None:
         hosted.await_snapshot(Cause.PEER)
-        self._running[hosted.partition_id], fetch.progress = fetch, CopyProgress()
+        self._running[hosted.partition_id], fetch.progress = fetch, DownloadProgress()
         try:
             if (snapshot := await self._fetch(hosted, fetch)) is None:
                 return

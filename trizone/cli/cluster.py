@@ -29,6 +29,7 @@ def define_cluster(cluster: Parser) -> None:
     add_backup_commands(cluster)
     _add_recover(cluster)
     _add_upgrade(cluster)
+    _add_acknowledge(cluster)
 
 
 def _add_generate(cluster: Parser) -> None:
@@ -67,6 +68,21 @@ def _add_recover(cluster: Parser) -> None:
     recover.add_argument("--details", "-v", action="store_true", help="show every table and partition")
     recover.add_argument("--json", action="store_true", help="print the plan or the report as JSON")
     add_target(recover)
+
+
+def _add_acknowledge(cluster: Parser) -> None:
+    summary = "let trizone status --check pass despite a warning about a past event"
+    acknowledge = cluster.add_subcommand("acknowledge", summary, _acknowledge)
+    acknowledge.add_argument(
+        "kind", choices=("rollback", "backup-gap", "failed-job"), help="the kind that the warning's remedy names"
+    )
+    add_target(acknowledge)
+
+
+def _acknowledge(arguments: argparse.Namespace) -> None:
+    from trizone.cli.cluster_acknowledge import run_acknowledge
+
+    run_acknowledge(arguments)
 
 
 def _add_upgrade(cluster: Parser) -> None:

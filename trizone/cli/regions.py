@@ -186,15 +186,16 @@ def _table_row(name: str, links: Sequence[tuple[str, Any]]) -> Sequence[object]:
 
 
 def _figures(links: Sequence[Any]) -> Sequence[object]:
-    """Return the worst state, the longest lag, the sums and the newest error of some links."""
+    """Return the worst state, the longest lag, the sums and the newest error that lasts, of some links."""
     unsettled = ",".join(sorted({link.link if link.explanation else link.state for link in links} - {"ACTIVE"}))
+    errors = [(link.last_error_ms, link.last_error) for link in links if link.last_error and not link.has_recovered]
     return (
         Styled("parked", RED) if any(link.parked for link in links) else unsettled or "ACTIVE",
         f"{max(link.lag_seconds for link in links):.1f} s",
         sum(link.pending for link in links),
         sum(link.sent for link in links),
         sum(link.conflicts for link in links),
-        max(links, key=lambda link: (bool(link.last_error), link.last_error_ms)).last_error,
+        max(errors, default=(0, ""))[1],
     )
 
 
@@ -209,6 +210,7 @@ def _rows(found: dict[str, Any]) -> list[dict[str, Any]]:
         for link in shown["links"]:
             for count in ("pending", "sent", "conflicts", "last_error_ms"):
                 link[count] = int(link[count])
+            del link["has_recovered"]  # scripts get the last error either way, with its time
         for journal in shown["journals"]:
             for count in ("epoch", "kept", "unapplied", "writes", "conflicts"):
                 journal[count] = int(journal[count])

@@ -6,12 +6,21 @@ A *sealed* partition has split, and its children have taken over its keys.
 from __future__ import annotations
 
 from collections import Counter, defaultdict
-from collections.abc import Iterator, Sequence
+from collections.abc import Container, Iterator, Sequence
 
 import msgspec
 
 from trizone.cluster.catalog.splits import INTERNAL_NAME
 from trizone.cluster.clients.commands import NodeStatus
+from trizone.toolkit.client.findings import (
+    AMBIGUOUS_POLICIES,
+    ARCHIVE,
+    ENCRYPTION,
+    HOT_PARTITIONS,
+    UNENFORCED_POLICIES,
+    StatusFinding,
+    findings_of,
+)
 from trizone.toolkit.client.move_status import MOVES_NAMED, describe_moves
 from trizone.toolkit.client.status_model import (
     PartitionStatus,
@@ -20,7 +29,6 @@ from trizone.toolkit.client.status_model import (
     TableStatus,
     health_of,
 )
-from trizone.toolkit.client.status_warnings import general_warnings, hot_partitions, key_problems
 from trizone.toolkit.terminal.text import GREEN, RED, YELLOW, Styled, counted, print_table, printable
 
 COLOURS = {
@@ -53,6 +61,7 @@ _OPTIONAL_JSON_FIELDS = (
     "sealed_partitions",
     "moves",
     "no_prefetch",
+    "failing_requests",
 )
 """The fields of `Status` that the JSON output omits when they are empty."""
 
@@ -91,53 +100,54 @@ def show(status: Status, *, as_json: bool, details: bool = False, names_options:
         print_table(("table", "state", "partitions", "with leader", "note"), _table_health(status))
         if names_options:
             print("\n--details shows every partition and replica, --table NAME those of one table.")
-    for warning in general_warnings(status):
-        print("\n" + "\n  ".join(map(printable, warning)))
-    if status.no_prefetch:
-        print("\n" + "\n  ".join(map(printable, status.no_prefetch.lines())))
-    if status.upgrade_held:
-        print("\nUpgrades are held; see trizone cluster upgrade.")
+    findings, sections = findings_of(status), _sections(status)
+    for finding in findings:
+        if not _is_in_section(finding, sections):
+            print("\n" + "\n  ".join(map(printable, finding.lines)))
     if status.moves:
         lines = describe_moves(status.moves, len(status.moves) if details else MOVES_NAMED)
         print("", *map(printable, lines), sep="\n")
-    _show_hot(status)
-    _show_archive(status)
-    _show_encryption(status)
-    if denies := (*status.unevaluable_denies, *status.unmatched_denies):
-        print("\npolicies that are not enforced as they are written:")
-        print("\n".join(f"  {printable(line)}" for line in denies))
-    if status.ambiguous_policies:
-        print("\npolicies whose meaning depends on the setting strict:")
-        print("\n".join(f"  {printable(line)}" for line in status.ambiguous_policies))
+    for subject, (heading, is_always_shown) in sections.items():
+        own = [f"  {each.line}" for each in findings if each.subject == subject and _is_in_section(each, sections)]
+        if own or is_always_shown:
+            print("", *map(printable, (*heading, *own)), sep="\n")
 
 
-def _show_encryption(status: Status) -> None:
+def _sections(status: Status) -> dict[str, tuple[Sequence[str], bool]]:
+    """Return, by the subject of its findings, the first lines of each section, and whether it is shown without any."""
+    return {
+        HOT_PARTITIONS: (["hot partitions:"], False),
+        ARCHIVE: (_describe_archive(status), status.archive is not None),
+        ENCRYPTION: (_describe_encryption(status), status.encryption is not None),
+        UNENFORCED_POLICIES: (["policies that are not enforced as they are written:"], False),
+        AMBIGUOUS_POLICIES: (["policies whose meaning depends on the setting strict:"], False),
+    }
+
+
+def _is_in_section(finding: StatusFinding, sections: Container[str]) -> bool:
+    """Return whether a section shows the finding. One with a state is about a table or node that has such a name."""
+    return finding.subject in sections and not finding.state
+
+
+def _describe_encryption(status: Status) -> list[str]:
     if (found := status.encryption) is None:
-        return
+        return []
     notes = [f"plain data is left on {', '.join(found.plain_nodes)}"] if found.plain_nodes else []
     if found.plain_in_archive:
-        notes.append(f"plain data is left in the archive, of {printable(', '.join(found.plain_in_archive))}")
+        notes.append(f"plain data is left in the archive, of {', '.join(found.plain_in_archive)}")
     if found.silent_nodes:
         notes.append(f"no answer from {', '.join(found.silent_nodes)}")
-    print(f"\nencryption: {'; '.join(notes) or 'no plain copy is left on the storage nodes'}")
-    for line in key_problems(found):
-        print(f"  {printable(line)}")
+    return [f"encryption: {'; '.join(notes) or 'no plain copy is left on the storage nodes'}"]
 
 
-def _show_archive(status: Status) -> None:
-    if (archive := status.archive) is not None:
-        lag = f", follows {counted(archive.tables, 'table')}, {archive.lag_seconds} s behind" if archive.tables else ""
-        print(f"\narchive {printable(archive.location) or 'not set'}: {archive.size_bytes / 1e6:,.1f} MB{lag}")
-        if archive.forked_from:
-            print(printable(f"  history {archive.history}, forked from {archive.forked_from}"))
-        for problem in archive.problems:
-            print(f"  {printable(problem)}")
-
-
-def _show_hot(status: Status) -> None:
-    if lines := list(hot_partitions(status)):
-        print(*lines, sep="\n")
-        print("trizone table hot NAME shows a table's hottest keys.")
+def _describe_archive(status: Status) -> list[str]:
+    if (archive := status.archive) is None:
+        return []
+    lag = f", follows {counted(archive.tables, 'table')}, {archive.lag_seconds} s behind" if archive.tables else ""
+    lines = [f"archive {archive.location or 'not set'}: {archive.size_bytes / 1e6:,.1f} MB{lag}"]
+    if archive.forked_from:
+        lines.append(f"  history {archive.history}, forked from {archive.forked_from}")
+    return lines
 
 
 def _contents(each: PartitionStatus) -> Sequence[object]:

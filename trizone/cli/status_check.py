@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from dataclasses import replace
 from typing import Final
 
 from trizone.cli.report import print_json
 from trizone.errors import UnreachableError
-from trizone.operator_tools.maintenance.health import HealthCause, health_causes
 from trizone.operator_tools.maintenance.waiting import attempts_within
+from trizone.toolkit.client.findings import StatusFinding, causes_of
 from trizone.toolkit.client.status_model import Status
 from trizone.toolkit.terminal.text import printable
 
@@ -24,19 +25,25 @@ def check_status(read: Callable[[], list[Status]], wait_s: float, *, as_json: bo
     causes.sort(key=lambda cause: list(EXIT_CODES).index(cause.severity))
     state = causes[0].severity if causes else "healthy"
     if as_json:
-        print_json({"state": state, "causes": causes})
+        print_json({"state": state, "causes": list(map(_members, causes))})
     else:
-        print("\n".join(printable(f"{cause.severity}: {cause.text}") for cause in causes) or state)
+        print("\n".join(printable(f"{cause.severity}: {cause.line}") for cause in causes) or state)
     return EXIT_CODES[state]
 
 
-def _causes(read: Callable[[], list[Status]]) -> list[HealthCause]:
+def _causes(read: Callable[[], list[Status]]) -> list[StatusFinding]:
     try:
         statuses = read()
     except UnreachableError as error:
-        return [HealthCause("unavailable", str(error))]
+        return [StatusFinding("unavailable", "", str(error), "")]
     return [
-        HealthCause(cause.severity, f"{status.region}: {cause.text}") if len(statuses) > 1 else cause
+        replace(cause, text=f"{status.region}: {cause.text}") if len(statuses) > 1 else cause
         for status in statuses
-        for cause in health_causes(status)
+        for cause in causes_of(status)
     ]
+
+
+def _members(cause: StatusFinding) -> dict[str, str]:
+    """Return a cause's JSON, without empty members. Its `text` ends with the remedy, as scripts have always got it."""
+    members = {"severity": cause.severity, "text": cause.line, "subject": cause.subject, "remedy": cause.remedy}
+    return {name: value for name, value in members.items() if value}

@@ -151,7 +151,9 @@ class Link:
         """Replicate until cancelled, backing off after failures."""
         while True:
             try:
-                await self._sleep(await self._step())
+                delay_s = await self._step()
+                self.state.is_failing = self.state.parked
+                await self._sleep(delay_s)
                 self._failures = self._quiet_retries = 0
             except StalePlanError:  # the table changed or the partition split: a newer view comes by itself
                 await self._sleep(STALE_RETRY_INTERVAL_S)

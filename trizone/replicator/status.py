@@ -36,10 +36,11 @@ class LinkState:
     standby: bool = False  # another replicator runs the link
     last_error: str = ""
     last_error_at: float = 0.0
+    is_failing: bool = False  # no step has succeeded since the last error
 
     def failed(self, error: str, now: float) -> None:
         """Record an error as the latest."""
-        self.last_error, self.last_error_at = error, now
+        self.last_error, self.last_error_at, self.is_failing = error, now, True
 
 
 @dataclass(slots=True)
@@ -84,6 +85,7 @@ class TableLink:
             parked=any(each.parked for each in self.partitions),
             last_error=self.refill_error or latest.last_error,
             last_error_ms=int((now if self.refill_error else latest.last_error_at) * 1000),
+            has_recovered=not (self.refill_error or any(each.is_failing for each in self.partitions)),
             link=link,
             explanation=explanation,
         )

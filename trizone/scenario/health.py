@@ -11,7 +11,8 @@ from collections.abc import Iterator
 
 from trizone.cluster.replica_problems import ReplicaProblem
 from trizone.scenario.chronicle import RunEvent
-from trizone.toolkit.client.status_model import Status, health_of
+from trizone.toolkit.client.findings import ROUTERS, causes_of
+from trizone.toolkit.client.status_model import Status
 from trizone.toolkit.terminal.text import counted
 
 _REPAIRS: dict[str, str] = {
@@ -22,17 +23,11 @@ _REPAIRS: dict[str, str] = {
 
 
 def health_problem(status: Status) -> str:
-    """Return the first reason why the cluster is unhealthy, or "" if it is healthy."""
-    if silent := _silent(status):
-        return f"{min(silent)} does not answer"
-    if not status.has_catalog or not any(each.role == "leader" for each in status.auto_admins):
-        return "auto-admin has no leader"
-    if status.problems:
-        return f"{status.problems[0].node} reports {status.problems[0].state}"
-    for each in status.partitions:
-        if (health := health_of(each, status)) != "ok":
-            return f"partition {each.partition} has the state {health}"
-    return ""
+    """Return the worst finding that says that the cluster is not whole, or "" if it has none."""
+    broken = {each.node for each in status.problems}
+    found = (each for each in causes_of(status) if each.severity != "warning" or each.subject in broken)
+    # A run reads the status through a router, which may not have reached a new leader of auto-admin yet.
+    return next((each.text.rstrip(".") for each in found if each.subject != ROUTERS), "")
 
 
 def describe_lagging_replica(status: Status, earlier: Status) -> str:

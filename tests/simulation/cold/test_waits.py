@@ -147,7 +147,7 @@ async def test_a_job_fetches_its_pages_although_hot_keys_have_cleared_the_store(
 async def test_the_status_names_the_node_that_is_short_of_memory(world, coldness, leader):
     def findings():
         reports = [leader.node.reports.report()]
-        return [" ".join(each) for each in describe_impairments((), {}, (), shortages(reports))]
+        return [" ".join(each[1:]) for each in describe_impairments((), {}, (), shortages(reports))]
 
     async def read(number):
         while not findings():

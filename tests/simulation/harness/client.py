@@ -16,6 +16,8 @@ from trizone.api.http.messages import HttpRequest, HttpResponse
 TRIES = 4
 TIMEOUT_RANGE_S = (0.5, 5.0)
 """Seconds that a try waits for its answer: a length between these for each client call."""
+PATIENT_S = 3.0
+"""A try that waits less may end during an ordinary failover."""
 ONCE_SECONDS = 27.0
 PAUSE_MAX = 1.0
 _STREAMS = "DynamoDBStreams_20120810"
@@ -114,7 +116,9 @@ class SimulatedClient:
                 answer = await router.request(received)
                 await self._travel()
         except (TimeoutError, ConnectionResetError) as error:
+            self._cluster.on_try(isinstance(error, TimeoutError) and timeout_s >= PATIENT_S)
             raise _NoAnswer(repr(error)) from error
+        self._cluster.on_try(answer.status >= 500)
         if fate == "answer lost":
             raise _NoAnswer(fate)
         return answer

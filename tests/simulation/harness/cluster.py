@@ -517,6 +517,8 @@ class SimulatedCluster:
         self.closed = False
         self.failures: list[str] = []
         self.server_errors: list[str] = []
+        self.on_try: Callable[[bool], None] = lambda _: None
+        """Told of each try of a client that has reached a router: whether it failed through the cluster's fault."""
         self.network = network or SimulatedNetwork(self.random("network"), self.trace)
         names = auto_admin_names(auto_admins, place.prefix)
         nodes = [(place.prefix + name, zone) for name, zone in self.shape.nodes]

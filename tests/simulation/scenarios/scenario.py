@@ -13,6 +13,7 @@ from pathlib import Path
 from typing import Any, TypeVar
 from unittest.mock import patch
 
+from tests.simulation.checkers.honest_status import HonestStatus
 from tests.simulation.checkers.plain_data import claims_encryption, plain_copies
 from tests.simulation.checkers.replicas import all_served, converged, describe, left_over, topology_of, unequal_replicas
 from tests.simulation.faults.keys import turn_on_encryption
@@ -149,7 +150,9 @@ class Scenario(ABC):
         self.cluster.start_work(Splitter(self.storm).run())
         if self._plan.plain_seconds:
             working.append(asyncio.ensure_future(turn_on_encryption(self.storm, self._plan.plain_seconds)))
-        await self.disturb()
+        async with HonestStatus(self.cluster).watching() as dishonest:
+            await self.disturb()
+        self.violations += dishonest
         over.set()
         await self.heal()
         await asyncio.wait(working)  # which takes them no longer than their timeout

@@ -100,9 +100,11 @@ async def _opened(ward):
         await ward.cluster.close()
 
 
-def run(story, seed=1, *, partitions=3, **shape):
+def run(story, seed=1, *, partitions=3, router_settings=(), **shape):
     """Run `story(ward)` in virtual time. No process may fail or log an error."""
     ward = Ward(seed, Shape(partitions=partitions, **shape))
+    for router in ward.cluster.routers:
+        router.configure(**dict(router_settings))
 
     async def main():
         async with _opened(ward):

@@ -151,7 +151,8 @@ def test_a_replica_without_items_is_no_survivor_and_a_learner_makes_no_majority(
 
 def test_names_are_neither_markup_nor_escape_sequences(capsys: pytest.CaptureFixture[str]) -> None:
     show(_surveyed([], name="[/red]\x1b[2J"), as_json=False, details=True)
-    assert capsys.readouterr().out.count(r"[/red]\x1b[2J") == 3
+    printed = capsys.readouterr().out
+    assert (printed.count(r"[/red]\x1b[2J"), "\x1b" in printed) == (5, False)  # in three rows and two findings
 
 
 async def test_a_survey_finds_nodes_through_one_seed_and_leaves_the_users_out() -> None:

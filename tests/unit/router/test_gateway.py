@@ -55,6 +55,9 @@ class Counted:
     def __init__(self) -> None:
         self.answers: list[tuple[str, int, str]] = []
 
+    def answered_by_table(self) -> dict[str, int]:
+        return {}
+
     def answered(self, operation: str, table: str, status: int, error: str, seconds: float) -> None:
         assert seconds >= 0
         assert table in ("", "abc")

@@ -12,6 +12,7 @@ from google.protobuf.message import Message
 from msgspec.structs import replace
 
 from trizone.cluster import ledger
+from trizone.cluster.catalog.acknowledgements import ACKNOWLEDGED, EVENTS, KEPT_MAX
 from trizone.cluster.catalog.conflict import Conflict
 from trizone.cluster.catalog.convert import update_from_wire
 from trizone.cluster.catalog.jobs import JOBS, Job
@@ -155,6 +156,21 @@ class ChangeUpgrade(AdminCommand[int], frozen=True):
             raise validation("This cluster is too old to store a hold: use auto-admin's setting feature_level_max.")
         await admin.records.change(UPGRADES, HELD, lambda _: True if self.change == "hold" else None)
         return (await admin.topology()).required_level
+
+
+class AcknowledgeEvents(AdminCommand[int], frozen=True):
+    """Records that an operator knows of the past events with these ids. Returns how many there are."""
+
+    events: Annotated[tuple[Annotated[str, msgspec.Meta(max_length=512)], ...], msgspec.Meta(max_length=KEPT_MAX)]
+
+    async def run(self, admin: AdminConnection) -> int:
+        """Add the ids to the catalog's record, which forgets the oldest ones."""
+
+        def extended(known: tuple[str, ...] | None) -> tuple[str, ...]:
+            return tuple(dict.fromkeys((*(known or ()), *self.events)))[-KEPT_MAX:]
+
+        await admin.records.change(ACKNOWLEDGED, EVENTS, extended)
+        return len(self.events)
 
 
 class DetachTable(AdminCommand[tuple[str, Journal | None]], frozen=True):

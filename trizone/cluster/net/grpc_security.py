@@ -123,7 +123,7 @@ class CallerCredentials:
     def failed(self, address: str, code: grpc.StatusCode, details: str) -> None:
         """Log that a peer rejected this process or failed verification. Logs once, since retries will fail too."""
         refused = code in (grpc.StatusCode.UNAUTHENTICATED, grpc.StatusCode.PERMISSION_DENIED)
-        reason = details if refused else _connection_problem(details.lower())
+        reason = details if refused else connection_problem(details.lower())
         if not refused and not (self._security.credentials and reason):
             return
         if (address, reason) not in self._told and len(self._told) < TOLD_MAX:
@@ -131,7 +131,7 @@ class CallerCredentials:
             _log.error("%s cannot be called: %s", address, reason)
 
 
-def _connection_problem(details: str) -> str:
+def connection_problem(details: str) -> str:
     """Explain gRPC's error text for the operator, or return "" if it is not about a handshake.
 
     gRPC calls the TCP connect a handshake too, so that word alone says nothing about TLS.

@@ -21,6 +21,7 @@ from trizone.cluster.net.grpc_security import (
     CallerCredentials,
     Gate,
     Security,
+    connection_problem,
     operator_of,
     secure_channel,
     server_credentials,
@@ -487,5 +488,10 @@ class GrpcTransport:
 
 
 def _reason(error: BaseException) -> str:
-    """The short text of an error of grpc."""
-    return (error.details() or error.code().name) if isinstance(error, aio.AioRpcError) else str(error)
+    """The short text of an error of grpc. Of a failed connection's long one, only the cause is kept."""
+    if not isinstance(error, aio.AioRpcError):
+        return str(error)
+    details = error.details() or error.code().name
+    if not details.startswith("failed to connect to all addresses"):
+        return details
+    return connection_problem(details.lower()) or f"no connection ({details.rpartition(': ')[2].partition(' (')[0]})"

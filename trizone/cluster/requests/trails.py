@@ -68,6 +68,8 @@ class CallTrail:
     call_s: float = 0.0
     waiting_s: float = 0.0
     working_s: float = 0.0
+    failed_at: TrailStep | None = None
+    """The last attempt of a call that the cluster could not serve. A batch that succeeds may have such calls too."""
 
 
 class CallTrails(OrderedDict[str, CallTrail]):
@@ -94,12 +96,17 @@ class CallTrails(OrderedDict[str, CallTrail]):
         self.attempt_ended(request, request.node, outcome, now)
         self._call_ended(request, reply.node_ms / 1000, now)
 
-    def call_failed(self, request: PendingRequest, now: float) -> None:
-        """Note that the executor has given up a call, in an attempt or between two."""
+    def call_failed(self, request: PendingRequest, now: float, *, is_outage: bool = False) -> None:
+        """Note that the executor has given up a call, in an attempt or between two.
+
+        `is_outage` says that the cluster could not serve it, and not that it was throttled or must be planned again.
+        """
         if request.resent_at or not request.attempts:  # a retry or the first attempt is under way
             outcome = AttemptOutcome.NO_ANSWER if request.node else AttemptOutcome.NOT_SENT
             self.attempt_ended(request, request.node, outcome, now)
         self._call_ended(request, 0.0, now)
+        if is_outage and request.call.request_id and (trail := self._trail_of(request, now)) is not None:
+            trail.failed_at = TrailStep(request.call.table.id, request.partition.id, request.node, "")
 
     def drop_old(self, now: float) -> None:
         """Drop the trails that nobody has taken."""

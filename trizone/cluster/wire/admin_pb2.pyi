@@ -329,7 +329,14 @@ class ClusterEvent(_message.Message):
     def __init__(self, time: _Optional[float] = ..., text: _Optional[str] = ...) -> None: ...
 
 class ArchiveStatus(_message.Message):
-    __slots__ = ("location", "size", "tables", "lag_seconds", "damaged", "problems", "history", "forked_from", "plain_tables", "backup_age_s", "backup_max_age_s")
+    __slots__ = ("location", "size", "tables", "lag_seconds", "damaged", "problems", "history", "forked_from", "plain_tables", "backup_age_s", "backup_max_age_s", "past_events")
+    class PastEventsEntry(_message.Message):
+        __slots__ = ("key", "value")
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: str
+        value: str
+        def __init__(self, key: _Optional[str] = ..., value: _Optional[str] = ...) -> None: ...
     LOCATION_FIELD_NUMBER: _ClassVar[int]
     SIZE_FIELD_NUMBER: _ClassVar[int]
     TABLES_FIELD_NUMBER: _ClassVar[int]
@@ -341,6 +348,7 @@ class ArchiveStatus(_message.Message):
     PLAIN_TABLES_FIELD_NUMBER: _ClassVar[int]
     BACKUP_AGE_S_FIELD_NUMBER: _ClassVar[int]
     BACKUP_MAX_AGE_S_FIELD_NUMBER: _ClassVar[int]
+    PAST_EVENTS_FIELD_NUMBER: _ClassVar[int]
     location: str
     size: int
     tables: int
@@ -352,7 +360,8 @@ class ArchiveStatus(_message.Message):
     plain_tables: _containers.RepeatedScalarFieldContainer[str]
     backup_age_s: float
     backup_max_age_s: float
-    def __init__(self, location: _Optional[str] = ..., size: _Optional[int] = ..., tables: _Optional[int] = ..., lag_seconds: _Optional[float] = ..., damaged: _Optional[int] = ..., problems: _Optional[_Iterable[str]] = ..., history: _Optional[str] = ..., forked_from: _Optional[str] = ..., plain_tables: _Optional[_Iterable[str]] = ..., backup_age_s: _Optional[float] = ..., backup_max_age_s: _Optional[float] = ...) -> None: ...
+    past_events: _containers.ScalarMap[str, str]
+    def __init__(self, location: _Optional[str] = ..., size: _Optional[int] = ..., tables: _Optional[int] = ..., lag_seconds: _Optional[float] = ..., damaged: _Optional[int] = ..., problems: _Optional[_Iterable[str]] = ..., history: _Optional[str] = ..., forked_from: _Optional[str] = ..., plain_tables: _Optional[_Iterable[str]] = ..., backup_age_s: _Optional[float] = ..., backup_max_age_s: _Optional[float] = ..., past_events: _Optional[_Mapping[str, str]] = ...) -> None: ...
 
 class ArchiveRequest(_message.Message):
     __slots__ = ("cluster_id", "table", "probe", "process")

@@ -88,7 +88,7 @@ class NodeRecord(_message.Message):
     def __init__(self, node: _Optional[int] = ..., name: _Optional[str] = ..., region: _Optional[str] = ..., zone: _Optional[str] = ..., address: _Optional[str] = ..., metrics: _Optional[str] = ..., version: _Optional[int] = ..., draining: bool = ..., removed: bool = ...) -> None: ...
 
 class RouterRecord(_message.Message):
-    __slots__ = ("name", "address", "metrics", "pid", "advertised", "is_isolated", "zone")
+    __slots__ = ("name", "address", "metrics", "pid", "advertised", "is_isolated", "zone", "failing")
     NAME_FIELD_NUMBER: _ClassVar[int]
     ADDRESS_FIELD_NUMBER: _ClassVar[int]
     METRICS_FIELD_NUMBER: _ClassVar[int]
@@ -96,6 +96,7 @@ class RouterRecord(_message.Message):
     ADVERTISED_FIELD_NUMBER: _ClassVar[int]
     IS_ISOLATED_FIELD_NUMBER: _ClassVar[int]
     ZONE_FIELD_NUMBER: _ClassVar[int]
+    FAILING_FIELD_NUMBER: _ClassVar[int]
     name: str
     address: str
     metrics: str
@@ -103,7 +104,29 @@ class RouterRecord(_message.Message):
     advertised: str
     is_isolated: bool
     zone: str
-    def __init__(self, name: _Optional[str] = ..., address: _Optional[str] = ..., metrics: _Optional[str] = ..., pid: _Optional[int] = ..., advertised: _Optional[str] = ..., is_isolated: bool = ..., zone: _Optional[str] = ...) -> None: ...
+    failing: _containers.RepeatedCompositeFieldContainer[FailingRequests]
+    def __init__(self, name: _Optional[str] = ..., address: _Optional[str] = ..., metrics: _Optional[str] = ..., pid: _Optional[int] = ..., advertised: _Optional[str] = ..., is_isolated: bool = ..., zone: _Optional[str] = ..., failing: _Optional[_Iterable[_Union[FailingRequests, _Mapping]]] = ...) -> None: ...
+
+class FailingRequests(_message.Message):
+    __slots__ = ("table", "failed", "requests", "seconds", "nodes")
+    class NodesEntry(_message.Message):
+        __slots__ = ("key", "value")
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: str
+        value: int
+        def __init__(self, key: _Optional[str] = ..., value: _Optional[int] = ...) -> None: ...
+    TABLE_FIELD_NUMBER: _ClassVar[int]
+    FAILED_FIELD_NUMBER: _ClassVar[int]
+    REQUESTS_FIELD_NUMBER: _ClassVar[int]
+    SECONDS_FIELD_NUMBER: _ClassVar[int]
+    NODES_FIELD_NUMBER: _ClassVar[int]
+    table: str
+    failed: int
+    requests: int
+    seconds: int
+    nodes: _containers.ScalarMap[str, int]
+    def __init__(self, table: _Optional[str] = ..., failed: _Optional[int] = ..., requests: _Optional[int] = ..., seconds: _Optional[int] = ..., nodes: _Optional[_Mapping[str, int]] = ...) -> None: ...
 
 class ExpiringCertificate(_message.Message):
     __slots__ = ("process", "use", "file", "expires", "has_expired")

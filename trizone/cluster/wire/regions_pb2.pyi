@@ -341,7 +341,7 @@ class JournalStatus(_message.Message):
     def __init__(self, table: _Optional[str] = ..., state: _Optional[str] = ..., regions: _Optional[_Iterable[str]] = ..., witness: _Optional[str] = ..., leader: _Optional[str] = ..., epoch: _Optional[int] = ..., kept: _Optional[int] = ..., unapplied: _Optional[int] = ..., silent: _Optional[_Iterable[str]] = ..., trouble: _Optional[str] = ..., writes: _Optional[int] = ..., conflicts: _Optional[int] = ..., standby: bool = ..., reason: _Optional[str] = ...) -> None: ...
 
 class LinkStatus(_message.Message):
-    __slots__ = ("table", "region", "state", "pending", "lag_seconds", "sent", "conflicts", "parked", "last_error", "last_error_ms", "link", "explanation")
+    __slots__ = ("table", "region", "state", "pending", "lag_seconds", "sent", "conflicts", "parked", "last_error", "last_error_ms", "link", "explanation", "has_recovered")
     TABLE_FIELD_NUMBER: _ClassVar[int]
     REGION_FIELD_NUMBER: _ClassVar[int]
     STATE_FIELD_NUMBER: _ClassVar[int]
@@ -354,6 +354,7 @@ class LinkStatus(_message.Message):
     LAST_ERROR_MS_FIELD_NUMBER: _ClassVar[int]
     LINK_FIELD_NUMBER: _ClassVar[int]
     EXPLANATION_FIELD_NUMBER: _ClassVar[int]
+    HAS_RECOVERED_FIELD_NUMBER: _ClassVar[int]
     table: str
     region: str
     state: str
@@ -366,7 +367,8 @@ class LinkStatus(_message.Message):
     last_error_ms: int
     link: str
     explanation: str
-    def __init__(self, table: _Optional[str] = ..., region: _Optional[str] = ..., state: _Optional[str] = ..., pending: _Optional[int] = ..., lag_seconds: _Optional[float] = ..., sent: _Optional[int] = ..., conflicts: _Optional[int] = ..., parked: bool = ..., last_error: _Optional[str] = ..., last_error_ms: _Optional[int] = ..., link: _Optional[str] = ..., explanation: _Optional[str] = ...) -> None: ...
+    has_recovered: bool
+    def __init__(self, table: _Optional[str] = ..., region: _Optional[str] = ..., state: _Optional[str] = ..., pending: _Optional[int] = ..., lag_seconds: _Optional[float] = ..., sent: _Optional[int] = ..., conflicts: _Optional[int] = ..., parked: bool = ..., last_error: _Optional[str] = ..., last_error_ms: _Optional[int] = ..., link: _Optional[str] = ..., explanation: _Optional[str] = ..., has_recovered: bool = ...) -> None: ...
 
 class PeerStatus(_message.Message):
     __slots__ = ("region", "reachable", "last_error")

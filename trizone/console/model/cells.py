@@ -15,12 +15,13 @@ from trizone.toolkit.terminal.sizes import size_text
 UNKNOWN: Final = "–"
 _GOOD: Final = {"ok", "on", "up", "active", "available", "completed", "enabled", "insert", "leader", "follower"}
 _BAD: Final = {
+    "unavailable",
+    "failing",
     "no leader",
     "no majority",
     "killed",
     "down",
     "failed",
-    "failing",
     "creation_failed",
     "enable_failed",
     "remove",

@@ -27,18 +27,27 @@ from trizone.console.model.cells import (
     table_link,
 )
 from trizone.console.model.table_view import key_label
-from trizone.toolkit.client.clock_status import describe_clocks
+from trizone.toolkit.client.findings import StatusFinding, findings_of
 from trizone.toolkit.client.move_status import describe_moves
-from trizone.toolkit.client.sickness_status import describe_impairments
-from trizone.toolkit.client.status_model import PartitionStatus, Status, health_of, status_findings
+from trizone.toolkit.client.status_model import PartitionStatus, Status, health_of
 
 REFRESH_S: Final = 0.5
 REFRESH_PER_PARTITION_S: Final = 0.005
 BUSY_UNITS: Final = 100
+FINDINGS_SHOWN: Final = 12
 CHIPS_MAX: Final = 32
 COLOURS: Final = 8
 """console.css has this many colours for tables."""
-_WORST_FIRST: Final = ("no majority", "no leader", "degraded", "impaired", "rebuilding")
+_WORST_FIRST: Final = (
+    "no majority",
+    "no leader",
+    "unavailable",
+    "failing",
+    "degraded",
+    "impaired",
+    "rebuilding",
+    "warning",
+)
 _STOPPED: Final = {"kill": "killed", "freeze": "frozen"}
 _CLOCK_ROLES: Final = ("router", "autoadmin", "replicator")
 """Besides storage nodes, the fault wrong-clock takes these."""
@@ -117,22 +126,22 @@ class ClusterPicture:
         return nodes
 
     @cached_property
+    def _findings(self) -> list[StatusFinding]:
+        return findings_of(self.status)
+
+    @cached_property
     def health(self) -> str:
-        """The worst state of any partition, or "impaired" if only a node or a link is sick."""
-        states = {health_of(each, self.status) for each in self.status.partitions}
-        if any(node.state != "up" for node in self.nodes.values()) or not self.status.has_catalog:
-            states.add("degraded")
-        if self.status.impaired or self.status.broken_links or self.status.region_links:
-            states.add("impaired")
+        """The worst state among the findings, or "ok" if there are only notes."""
+        states = {each.state or each.severity for each in self._findings}
         return next((each for each in _WORST_FIRST if each in states), "ok")
 
     @property
     def findings(self) -> list[str]:
-        """A paragraph for each impaired node, broken link, refusal and wrong clock, with its remedy."""
-        sickness = describe_impairments(
-            self.status.impaired, self.status.slow_nodes, self.status.broken_links, self.status.shortages
-        )
-        return [*map(" ".join, sickness), *status_findings(self.status), *describe_clocks(self.status.clocks)]
+        """A paragraph for each of the first findings, with its remedy."""
+        lines = [each.line for each in self._findings[:FINDINGS_SHOWN]]
+        if more := self._findings[FINDINGS_SHOWN:]:
+            lines.append(f"trizone status lists {len(more):,} more findings.")
+        return lines
 
     @property
     def moves(self) -> list[str]:
@@ -173,9 +182,10 @@ class ClusterPicture:
     def refresh_s(self) -> float:
         """The seconds until the status should be read again.
 
-        That costs the nodes time for each partition, so a large, busy and healthy cluster is asked less often.
+        That costs the nodes time for each partition, so a large and busy cluster is asked less often while its
+        processes answer and its tables work.
         """
-        if self.health != "ok" or not self.busy:
+        if self.status.silent or any(each.state for each in self._findings) or not self.busy:
             return REFRESH_S
         return max(REFRESH_S, REFRESH_PER_PARTITION_S * len(self.status.partitions))
 

@@ -11,6 +11,7 @@ import msgspec
 
 from trizone.cluster.catalog.jobs import Job
 from trizone.cluster.shown_settings import HIDDEN
+from trizone.toolkit.client.findings import findings_of
 from trizone.toolkit.client.status_model import PartitionStatus, Status
 
 HASH_DIGITS_SHOWN: Final = 4
@@ -29,6 +30,10 @@ def public_status(status: Status) -> dict[str, object]:
         "problems": [
             replace(each, detail=_without_data(each.detail), remedy=_without_data(each.remedy))
             for each in status.problems
+        ],
+        "findings": [
+            replace(each, text=_without_data(each.text), remedy=_without_data(each.remedy))
+            for each in findings_of(status)
         ],
         "silent": sorted(status.silent),  # the addresses that did not answer
     }

@@ -141,23 +141,24 @@ def describe_impairments(
     slow: Mapping[str, str],
     links: Sequence[BrokenLink],
     short: Sequence[NodeShortage] = (),
-) -> Iterator[tuple[str, str]]:
-    """Yield what is wrong, and what to do about it."""
+) -> Iterator[tuple[str, str, str]]:
+    """Yield the process that is concerned, what is wrong, and what to do about it."""
     for each in nodes:
         if each.probation_seconds:
             finding = f"{each.node} was impaired ({each.reason}), and is on probation."
-            yield finding, f"It returns by itself in {each.probation_seconds:,} s, unless it is slower than its peers."
+            remedy = f"It returns by itself in {each.probation_seconds:,} s, unless it is slower than its peers."
+            yield each.node, finding, remedy
         else:
             detail = f": {each.detail}" if each.detail else ""
-            yield f"{each.node} is impaired ({each.reason}){detail}.", each.remedy
+            yield each.node, f"{each.node} is impaired ({each.reason}){detail}.", each.remedy
     for name, symptom in islice(slow.items(), NAMED_MAX):
-        yield f"{name} is slow: {symptom}.", SLOW_REMEDY
+        yield name, f"{name} is slow: {symptom}.", SLOW_REMEDY
     for node in short[:NAMED_MAX]:
         resource = "CPU" if node.resource == Shortage.CPU else node.resource
-        yield f"{node.node} is short of {resource}: {node.detail}.", node.remedy
+        yield node.node, f"{node.node} is short of {resource}: {node.detail}.", node.remedy
     for link in links[:NAMED_MAX]:
         way = f" Its requests go through {link.relay}." if link.relay else ""
         text = _FAULT_TEXTS.get(link.fault, _FAULT_TEXTS[LinkFault.SILENT])
-        yield text.format(source=link.source, target=link.target) + way, link.remedy
+        yield link.source, text.format(source=link.source, target=link.target) + way, link.remedy
     if others := links[NAMED_MAX:]:
-        yield f"{len(others):,} more links are broken.", "trizone status --json lists them all."
+        yield "links", f"{len(others):,} more links are broken.", "trizone status --json lists them all."

@@ -12,16 +12,16 @@ from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any
 
+from trizone.cluster.catalog.acknowledgements import ACKNOWLEDGED, EVENTS, kind_of
 from trizone.cluster.catalog.convert import partition_from_wire, record_from_wire
 from trizone.cluster.catalog.history import HISTORIES, OWN_HISTORY, CatalogHistory
 from trizone.cluster.catalog.jobs import JOBS, Job
 from trizone.cluster.catalog.records import merge_records
 from trizone.cluster.catalog.recoveries import AHEAD
-from trizone.cluster.catalog.splits import DELETED_MARK, INTERNAL_NAME
+from trizone.cluster.catalog.splits import INTERNAL_NAME
 from trizone.cluster.catalog.upgrade_hold import HELD, UPGRADES
 from trizone.cluster.clients.survey import Survey
 from trizone.cluster.encryption.key_states import INACCESSIBLE
-from trizone.cluster.replica_problems import REMEDIES, ReplicaProblem, error_detail
 from trizone.cluster.wire import admin_pb2, common_pb2, node_pb2
 from trizone.dynamo.access.condition_keys import unevaluable_denies
 from trizone.dynamo.access.readings import ambiguous_policies
@@ -34,7 +34,9 @@ from trizone.toolkit.client.link_status import TroubledLink, links_in_trouble
 from trizone.toolkit.client.move_status import MoveStatus, moves_of, stall_warnings
 from trizone.toolkit.client.node_warnings import node_warnings, router_warnings
 from trizone.toolkit.client.paging_status import NoPrefetch, no_prefetch
+from trizone.toolkit.client.problem_status import NodeProblem, node_problems, replica_errors, shown_name
 from trizone.toolkit.client.recovery_status import RecoveryStatus, describe_recovery, recovery_status
+from trizone.toolkit.client.request_status import FailingRequests, failing_requests
 from trizone.toolkit.client.sickness_status import (
     REFUSED_REMEDY,
     BrokenLink,
@@ -154,18 +156,13 @@ class ArchiveStatus:
 
 
 @dataclass(frozen=True)
-class NodeProblem:
-    """A process that has stopped, or some of a node's replicas that do not work for the same reason."""
+class PastEvent:
+    """One of the archive's problems that is over, and so can be acknowledged. `text` is that of the problem."""
 
-    node: str
-    state: str
-    partitions: tuple[int, ...]
-    detail: str
-    remedy: str
-    table: str | None = None
-    work: str | None = None
-    position: int | None = None
-    """With `table` and `work`: where a replica has met an unforeseen error."""
+    id: str
+    kind: str
+    text: str
+    is_acknowledged: bool
 
 
 @dataclass(frozen=True)
@@ -222,6 +219,8 @@ class Status:
     shortages: tuple[NodeShortage, ...] = ()
     moves: tuple[MoveStatus, ...] = ()
     no_prefetch: NoPrefetch | None = None
+    failing_requests: tuple[FailingRequests, ...] = ()
+    past_events: tuple[PastEvent, ...] = ()
 
 
 def status_of(endpoint: str, survey: Survey, launched: Sequence[ProcessRecord] = ()) -> Status:
@@ -267,7 +266,10 @@ def status_of(endpoint: str, survey: Survey, launched: Sequence[ProcessRecord] =
         recovery=recovery_status(records, node_names),
         jobs=JOBS.all(records),
         fork=(HISTORIES.get(records, OWN_HISTORY) or CatalogHistory()).fork,
-        problems=(*_errors(catalog, reports.values()), *_problems(reports.values(), members.values(), silent)),
+        problems=(
+            *replica_errors(catalog, reports.values()),
+            *node_problems(reports.values(), members.values(), silent),
+        ),
         unevaluable_denies=(*survey.unevaluable_denies, *unevaluable_denies((), definitions)),
         ambiguous_policies=(*survey.ambiguous_policies, *ambiguous_policies((), definitions)),
         unmatched_denies=tuple(sorted(set(survey.unmatched_denies))),
@@ -291,7 +293,14 @@ def status_of(endpoint: str, survey: Survey, launched: Sequence[ProcessRecord] =
         slow_nodes=slow_nodes(reports.values()),
         moves=tuple(_moves(catalog, reports, (*active, *sealed))),
         no_prefetch=no_prefetch(reports.values()),
+        failing_requests=failing_requests(_routers(members.values())),
+        past_events=tuple(_past_events(members.values(), ACKNOWLEDGED.get(records, EVENTS) or ())),
     )
+
+
+def _past_events(members: Iterable[admin_pb2.StatusReply], acknowledged: Collection[str]) -> Iterator[PastEvent]:
+    for id_, text in sorted(pair for member in members for pair in member.archive.past_events.items()):
+        yield PastEvent(id_, kind_of(id_), text, id_ in acknowledged)
 
 
 def _moves(
@@ -305,66 +314,33 @@ def _moves(
         yield from moves_of(records[each.partition], each.table, each.leader, names, fit, copies)
 
 
-def _problems(
-    reports: Iterable[node_pb2.Report], members: Iterable[admin_pb2.StatusReply], silent: Sequence[ProcessRecord]
-) -> Iterator[NodeProblem]:
-    """Yield the silent processes whose failure auto-admin knows, and then each node's replicas that do not work."""
-    failures = {name: failure for member in members for name, failure in member.node_failures.items()}
-    for each in silent:
-        if failure := failures.get(each.name if each.role == "storagenode" else each.address):
-            yield NodeProblem(each.name, "stopped", (), "", failure)
-    for report in sorted(reports, key=lambda report: report.node.name):
-        by_problem = defaultdict(list)
-        for replica in report.replicas:
-            is_listed = replica.errors and replica.trouble in (ReplicaProblem.HALTED, ReplicaProblem.FAILING)
-            if replica.trouble and not is_listed:
-                by_problem[replica.trouble, replica.trouble_detail].append(replica)
-        for (problem, detail), replicas in by_problem.items():
-            ids = tuple(sorted(replica.partition for replica in replicas))
-            shown = detail or (_replay_progress(replicas) if problem == ReplicaProblem.REPLAYING else "")
-            yield NodeProblem(report.node.name, problem, ids, shown, REMEDIES.get(problem, ""))
-
-
-def _errors(catalog: common_pb2.CatalogUpdate, reports: Iterable[node_pb2.Report]) -> Iterator[NodeProblem]:
-    """Yield each unforeseen error of a replica, with its table and position."""
-    for report in sorted(reports, key=lambda report: report.node.name):
-        for replica in report.replicas:
-            for each in replica.errors:
-                table = _table_of(catalog, replica.partition)
-                state = (ReplicaProblem.HALTED if each.halts else ReplicaProblem.FAILING).value
-                detail = f"{error_detail(each.work, each.position, each.type)} of table {table}"
-                ids = (replica.partition,)
-                yield NodeProblem(
-                    report.node.name, state, ids, detail, REMEDIES[state], table, each.work, each.position
-                )
-
-
-def _table_of(catalog: common_pb2.CatalogUpdate, partition: int) -> str:
-    """Return the name of a partition's table, or an internal table's purpose in brackets."""
-    table = next((record.table for record in catalog.partitions if record.partition == partition), 0)
-    names = {record.table: record.name for record in catalog.tables}
-    for record in catalog.tables:
-        if record.table == table:
-            return _shown_name(record, names) or f"({decode_table(record.definition).internal or 'deleted'})"
-    return "(unknown)"
-
-
-def _replay_progress(replicas: Iterable[node_pb2.ReplicaReport]) -> str:
-    left = sum(max(replica.position - replica.applied, 0) for replica in replicas)
-    return f"{left:,} log {'entry' if left == 1 else 'entries'} left to apply"
+def notices(status: Status) -> Iterator[tuple[str, str]]:
+    """Yield the subject and the paragraph of each warning that has its remedy within. Long lists are cut short."""
+    single_copies = sum(len(each.replicas) == 1 and each.epoch >= AHEAD for each in status.partitions)
+    lacks_majority = bool(status.survivors)
+    by_subject = {
+        "recovery": list(
+            describe_recovery(status.recovery, lacks_majority=lacks_majority, single_copies=single_copies)
+        ),
+        "catalog": status.catalog_problems,
+        "backups": list(describe_overdue_backup(status.scheduled_backup)),
+        "certificates": list(describe_certificates(status.expiring_certificates)),
+        "refusals": _first_of(status.refusals),
+        "nodes": _first_of(status.node_warnings),
+        "regions": _first_of([link.explanation for link in status.region_links]),
+    }
+    return ((subject, text) for subject, texts in by_subject.items() for text in texts)
 
 
 def status_findings(status: Status) -> Iterator[str]:
-    """Yield what recovery and adoption wait for, expiring certificates, and the first refusals and other warnings."""
-    single_copies = sum(len(each.replicas) == 1 and each.epoch >= AHEAD for each in status.partitions)
-    yield from describe_recovery(status.recovery, lacks_majority=bool(status.survivors), single_copies=single_copies)
-    yield from status.catalog_problems
-    yield from describe_overdue_backup(status.scheduled_backup)
-    yield from describe_certificates(status.expiring_certificates)
-    for texts in (status.refusals, status.node_warnings, [link.explanation for link in status.region_links]):
-        yield from texts[:FINDINGS_NAMED]
-        if len(texts) > FINDINGS_NAMED:
-            yield f"trizone status --json lists {len(texts) - FINDINGS_NAMED:,} more of these."
+    """Yield only the paragraphs of the `notices`."""
+    return (text for _, text in notices(status))
+
+
+def _first_of(texts: Sequence[str]) -> Sequence[str]:
+    if len(texts) <= FINDINGS_NAMED:
+        return texts
+    return [*texts[:FINDINGS_NAMED], f"trizone status --json lists {len(texts) - FINDINGS_NAMED:,} more of these."]
 
 
 def health_of(partition: PartitionStatus, status: Status) -> str:
@@ -512,7 +488,7 @@ def partitions(
     reported = {report.node.node: {replica.replica: replica for replica in report.replicas} for report in reports}
     hung = {report.node.node for report in reports if report.impairment.hung_s}  # nodes whose disk does not answer
     names = {record.table: record.name for record in catalog.tables}
-    tables = {record.table: _shown_name(record, names) for record in catalog.tables}
+    tables = {record.table: shown_name(record, names) for record in catalog.tables}
     nodes = {record.node: record for record in catalog.nodes}
     found = [
         _partition(record, tables.get(record.table, ""), nodes, reported, hung)
@@ -521,17 +497,6 @@ def partitions(
     ]
     # Internal tables have no name. They come last, because scripts take the first partition for one of their own.
     return tuple(sorted(found, key=lambda each: (not each.table, each.table, each.keys[0], each.partition)))
-
-
-def _shown_name(record: common_pb2.TableRecord, names: Mapping[int, str]) -> str:
-    """Return a table's name for display. The table that holds a global index's rows is shown as TABLE/INDEX."""
-    if record.name:
-        return record.name
-    table = decode_table(record.definition)
-    if table.deleted_name:
-        return table.deleted_name + DELETED_MARK
-    base = names.get(table.index_of)
-    return f"{base}/{table.index_name}" if base else ""
 
 
 def _partition(

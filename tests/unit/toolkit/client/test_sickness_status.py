@@ -6,7 +6,7 @@ import json
 
 from trizone.cli.report import show
 from trizone.cluster.clients.survey import Survey
-from trizone.cluster.wire import common_pb2, node_pb2
+from trizone.cluster.wire import admin_pb2, common_pb2, node_pb2
 from trizone.console.model.cluster_view import ClusterPicture
 from trizone.dynamo.table import KeySchema, Table, encode_table
 from trizone.toolkit.client.status_model import status_of
@@ -36,7 +36,10 @@ def status(first=None, *, down=()):
         for node, record in NODES.items()
         if node not in down
     ]
-    return status_of("", Survey("r", CATALOG.SerializeToString(), reports, {}))
+    leader = admin_pb2.StatusReply(
+        member=admin_pb2.MemberRecord(role="leader", serving=True), routers=[common_pb2.RouterRecord(name="r", pid=9)]
+    )
+    return status_of("", Survey("r", CATALOG.SerializeToString(), reports, {"m:1": leader.SerializeToString()}))
 
 
 def impaired(**fields):

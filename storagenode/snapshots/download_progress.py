@@ -11,7 +11,7 @@ RATE_CHUNKS: Final = 32
 """The rate is that of so many of the last chunks."""
 
 
-class CopyProgress:
+class DownloadProgress:
     """The progress of one attempt at a copy."""
 
     def __init__(self) -> None:

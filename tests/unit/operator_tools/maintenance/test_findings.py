@@ -1,0 +1,75 @@
+"""Every rule's finding reaches every view of a cluster."""
+
+import json
+from dataclasses import replace
+
+import pytest
+
+from tests.unit.operator_tools.maintenance.surveys import SurveyAnswers
+from trizone.cli.report import show
+from trizone.cli.status_check import check_status
+from trizone.console.model.cluster_view import ClusterPicture
+from trizone.operator_tools.support_bundle.public_status import public_status
+from trizone.scenario.health import health_problem
+from trizone.toolkit.client import findings
+from trizone.toolkit.client.findings import RULES, findings_of
+from trizone.toolkit.client.request_status import FailingRequests
+from trizone.toolkit.client.sickness_status import ImpairedNode
+from trizone.toolkit.client.status_model import ArchiveStatus, EncryptionStatus, NodeProblem, PastEvent
+
+HEALTHY = SurveyAnswers().status()
+ROLLED_BACK = replace(HEALTHY, archive=ArchiveStatus("", 0, 0, 0, ("It was rolled back",)))
+EVENT = PastEvent("rollback/x", "rollback", "It was rolled back", is_acknowledged=False)
+EXAMPLES = {
+    findings.of_tables: SurveyAnswers().without("a1").status(),
+    findings.of_requests: replace(HEALTHY, failing_requests=(FailingRequests("r", "orders", 9, 20, 30, {"a1": 9}),)),
+    findings.of_nodes: SurveyAnswers().without("a2").status(),
+    findings.of_other_processes: SurveyAnswers().without("m1").status(),
+    findings.of_sickness: replace(HEALTHY, impaired=(ImpairedNode("a1", "slow-disk", "", 0, "Check it."),)),
+    findings.of_replicas: replace(HEALTHY, problems=(NodeProblem("a1", "halted", (1,), "KeyError", "Restart it."),)),
+    findings.of_notices: replace(HEALTHY, node_warnings=("Two nodes have one name. Rename one.",)),
+    findings.of_hot_partitions: replace(HEALTHY, partitions=(replace(HEALTHY.partitions[0], unsplittable="one key"),)),
+    findings.of_archive: replace(ROLLED_BACK, past_events=(EVENT,)),
+    findings.of_keys: replace(HEALTHY, encryption=EncryptionStatus((), (), {}, "The key service does not answer")),
+    findings.of_policies: replace(HEALTHY, unmatched_denies=("A Deny never matches.",)),
+    findings.of_choices: replace(HEALTHY, upgrade_held=True),
+}
+
+
+def checked(status, capsys):
+    code = check_status(lambda: [status], 0, as_json=True)
+    return code, json.loads(capsys.readouterr().out)["causes"]
+
+
+def test_a_healthy_cluster_has_no_finding_in_any_view(capsys):
+    picture = ClusterPicture(HEALTHY)
+    assert (picture.health, picture.findings, public_status(HEALTHY)["findings"]) == ("ok", [], [])
+    assert (checked(HEALTHY, capsys), health_problem(HEALTHY)) == ((0, []), "")
+
+
+@pytest.mark.parametrize("rule", RULES, ids=lambda rule: rule.__name__)
+def test_each_view_shows_the_rule_s_finding(rule, capsys):
+    status = EXAMPLES[rule]
+    finding = next(rule(status))
+    is_note = finding.severity == "note"
+    assert finding.subject
+    assert finding.remedy or is_note
+
+    show(status, as_json=False)
+    printed = capsys.readouterr().out
+    assert (finding.text in printed, finding.remedy in printed) == (True, True)
+    code, causes = checked(status, capsys)
+    assert (code == 0, finding.line not in [each["text"] for each in causes]) == (is_note, is_note)
+    picture = ClusterPicture(status)
+    assert (picture.health == "ok", finding.line in picture.findings) == (is_note, True)
+    assert finding in public_status(status)["findings"]
+    if finding.severity in ("unavailable", "degraded"):
+        assert health_problem(status) == findings_of(status)[0].text.rstrip(".")
+
+
+def test_an_acknowledged_event_stays_as_a_note_and_passes_the_check(capsys):
+    code, (cause,) = checked(replace(ROLLED_BACK, past_events=(EVENT,)), capsys)
+    assert (code, "trizone cluster acknowledge rollback" in cause["remedy"]) == (3, True)
+    status = replace(ROLLED_BACK, past_events=(replace(EVENT, is_acknowledged=True),))
+    assert checked(status, capsys) == (0, [])
+    assert [each.severity for each in findings_of(status)] == ["note"]

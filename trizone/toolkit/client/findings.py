@@ -1,0 +1,224 @@
+"""Decides what is wrong with a cluster. No I/O.
+
+Each of the `RULES` maps a status to *findings*. `trizone status`, its `--check`, the console, the support bundle and
+the drill all show that one list, and judge nothing themselves. A new kind of trouble is a new rule.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterator
+from dataclasses import dataclass, replace
+from typing import Final, Literal, TypeAlias
+
+from trizone.cluster.catalog.splits import INTERNAL_NAME
+from trizone.toolkit.client.clock_status import describe_clocks
+from trizone.toolkit.client.problem_status import NodeProblem
+from trizone.toolkit.client.request_status import describe_failing_requests
+from trizone.toolkit.client.sickness_status import describe_impairments
+from trizone.toolkit.client.status_model import REPLICAS, Status, health_of, notices
+from trizone.toolkit.terminal.text import counted
+
+Severity: TypeAlias = Literal["unavailable", "degraded", "warning", "note"]
+SEVERITIES: Final[tuple[Severity, ...]] = ("unavailable", "degraded", "warning", "note")
+"""The worst comes first. With "unavailable", some reads or writes of items fail. A note leaves a cluster healthy."""
+PARTITIONS_NAMED: Final = 5
+ROUTERS: Final = "routers"
+ARCHIVE, ENCRYPTION, HOT_PARTITIONS = "archive", "encryption", "hot partitions"
+UNENFORCED_POLICIES, AMBIGUOUS_POLICIES = "unenforced policies", "ambiguous policies"
+"""The subjects that have a section of their own in `trizone status`."""
+
+_TABLE_STATES: Final[dict[str, tuple[Severity, str, str]]] = {
+    "no majority": ("unavailable", "has", "Bring a zone back."),
+    "no leader": ("unavailable", "has", "If that lasts, look for broken links or a shortage of CPU."),
+    "degraded": ("degraded", "is", "Look after the nodes that lack its replicas."),
+    "rebuilding": ("degraded", "is", "Wait before you stop a node."),
+}
+"""By a partition's state: the severity, the verb of the text, and the remedy."""
+
+
+@dataclass(frozen=True)
+class StatusFinding:
+    """One thing that an operator should know. `subject` is a table, a process or a part of the cluster.
+
+    `state` sums it up in a word or two, where there is a more telling one than the severity.
+    """
+
+    severity: Severity
+    subject: str
+    text: str
+    remedy: str
+    state: str = ""
+
+    @property
+    def lines(self) -> tuple[str, ...]:
+        """The text, and the remedy unless the text ends with it."""
+        return (self.text,) if self.text.endswith(self.remedy) else (self.text, self.remedy)
+
+    @property
+    def line(self) -> str:
+        """The `lines` as one paragraph."""
+        text, *remedy = self.lines
+        return f"{text.removesuffix('.')}. {self.remedy}" if remedy else text
+
+
+def findings_of(status: Status) -> list[StatusFinding]:
+    """Return all findings, the most severe first."""
+    found = [finding for rule in RULES for finding in rule(status)]
+    return sorted(found, key=lambda finding: SEVERITIES.index(finding.severity))
+
+
+def causes_of(status: Status) -> list[StatusFinding]:
+    """Return the findings that keep the cluster from being healthy."""
+    return [finding for finding in findings_of(status) if finding.severity != "note"]
+
+
+def of_tables(status: Status) -> Iterator[StatusFinding]:
+    """Yield a finding for each state of a table's partitions but "ok"."""
+    if not status.has_catalog:
+        text = "No storage node has joined, or no process has sent the catalog."
+        yield StatusFinding("unavailable", "catalog", text, "Start auto-admin and the storage nodes.")
+        return
+    partitions = *status.partitions, *status.sealed_partitions
+    states = Counter((each.base_table or INTERNAL_NAME, health_of(each, status)) for each in partitions)
+    for (table, state), count in states.items():
+        if state != "ok":
+            severity, verb, remedy = _TABLE_STATES[state]
+            text = f"Table {table} {verb} {state} in {counted(count, 'partition')}."
+            yield StatusFinding(severity, table, text, remedy, state)
+
+
+def of_requests(status: Status) -> Iterator[StatusFinding]:
+    """Yield a finding for each table whose requests keep failing, whatever the processes say of themselves."""
+    for subject, text, remedy in describe_failing_requests(status.failing_requests):
+        yield StatusFinding("degraded", subject, text, remedy, "failing")
+
+
+def of_nodes(status: Status) -> Iterator[StatusFinding]:
+    """Yield a finding for each missing storage node, and one for too few zones."""
+    for name in status.absent_nodes:
+        text = f"Node {name} does not answer, and was not decommissioned."
+        yield StatusFinding("degraded", name, text, f"Start it again, or run trizone node decommission {name}.")
+    zones = {each.zone for each in status.processes if each.role == "storagenode"}
+    if 0 < len(zones) < REPLICAS:
+        text = f"The storage nodes are in only {counted(len(zones), 'zone')}."
+        yield StatusFinding("degraded", "zones", text, "Start nodes in three zones.")
+
+
+def of_other_processes(status: Status) -> Iterator[StatusFinding]:
+    """Yield the findings about auto-admin, routers and replicators."""
+    if not any(member.role == "leader" for member in status.auto_admins):
+        text = "Auto-admin has no leader, so table changes and repairs wait."
+        yield StatusFinding("degraded", "auto-admin", text, "Start its members, so that a majority reach each other.")
+    elif not any(each.role == "router" and each.pid for each in status.processes):
+        yield StatusFinding("unavailable", ROUTERS, "No router is connected.", "Start one.")
+    for member in status.auto_admins:
+        if member.role == "unknown":
+            yield StatusFinding(
+                "degraded", member.name, f"Auto-admin {member.name} does not answer.", "Start it again."
+            )
+        elif member.role not in ("leader", "follower"):
+            text = f"Auto-admin {member.name} is not in sync ({member.role})."
+            yield StatusFinding("degraded", member.name, text, "If that lasts, read its log.")
+    for each in status.processes:
+        if each.role not in ("storagenode", "autoadmin") and not each.pid:
+            yield StatusFinding("degraded", each.name, f"The process {each.name} is down.", "Read its log.")
+
+
+def of_sickness(status: Status) -> Iterator[StatusFinding]:
+    """Yield a finding for each impaired, slow or starved node, and each broken link."""
+    found = describe_impairments(status.impaired, status.slow_nodes, status.broken_links, status.shortages)
+    impaired = {each.node for each in status.impaired} | {each.source for each in status.broken_links}
+    for subject, text, remedy in found:
+        yield StatusFinding("warning", subject, text, remedy, "impaired" if subject in impaired else "")
+
+
+def of_replicas(status: Status) -> Iterator[StatusFinding]:
+    """Yield a finding for each process that has stopped, and each group of replicas that do not work."""
+    for each in status.problems:
+        yield StatusFinding("warning", each.node, _describe_problem(each), each.remedy)
+
+
+def of_notices(status: Status) -> Iterator[StatusFinding]:
+    """Yield the findings about recoveries, backups, certificates, refusals, settings, links to regions and clocks."""
+    for subject, text in notices(status):
+        yield _advised(subject, text)
+    yield from (_advised("clocks", text) for text in describe_clocks(status.clocks))
+
+
+def of_hot_partitions(status: Status) -> Iterator[StatusFinding]:
+    """Yield a finding for each hot partition that does not split."""
+    for each in status.partitions:
+        if each.unsplittable:
+            text = f"Partition {each.partition} of {each.table} is hot and does not split: {each.unsplittable}."
+            yield StatusFinding("warning", HOT_PARTITIONS, text, "trizone table hot NAME shows a table's hottest keys.")
+
+
+def of_archive(status: Status) -> Iterator[StatusFinding]:
+    """Yield the archive's problems. One about a past event is only a note once an operator has acknowledged it."""
+    for problem in status.archive.problems if status.archive else ():
+        finding = StatusFinding("warning", ARCHIVE, f"Archive: {problem}", "Read auto-admin's log.")
+        event = next((each for each in status.past_events if each.text == problem), None)
+        if event is None:
+            yield finding
+        elif event.is_acknowledged:
+            yield replace(finding, severity="note", remedy="An operator has acknowledged this.")
+        else:
+            yield replace(finding, remedy=f"If that is expected, run trizone cluster acknowledge {event.kind}.")
+
+
+def of_keys(status: Status) -> Iterator[StatusFinding]:
+    """Yield a finding for each locked table, and one if the key service cannot be used."""
+    if (encryption := status.encryption) is None:
+        return
+    for name, why in encryption.locked.items():
+        yield StatusFinding("warning", ENCRYPTION, f"Encryption: {name} is locked: {why}", "Make its key usable again.")
+    if encryption.problem:
+        yield StatusFinding("warning", ENCRYPTION, f"Encryption: {encryption.problem}", "Check the key service.")
+
+
+def of_policies(status: Status) -> Iterator[StatusFinding]:
+    """Yield a finding for each stored policy that may not mean what it says."""
+    for text in (*status.unevaluable_denies, *status.unmatched_denies):
+        yield StatusFinding("warning", UNENFORCED_POLICIES, text, "Correct the policy.")
+    for text in status.ambiguous_policies:
+        yield StatusFinding("warning", AMBIGUOUS_POLICIES, text, "Correct the policy.")
+
+
+def of_choices(status: Status) -> Iterator[StatusFinding]:
+    """Yield the notes on what an operator has set up. An upgrade must be able to pass its checks beside them."""
+    if status.no_prefetch:
+        yield StatusFinding("note", status.no_prefetch.nodes[0], *status.no_prefetch.lines())
+    if status.upgrade_held:
+        yield StatusFinding("note", "upgrade", "Upgrades are held; see trizone cluster upgrade.", "")
+
+
+RULES: Final = (
+    of_tables,
+    of_requests,
+    of_nodes,
+    of_other_processes,
+    of_sickness,
+    of_replicas,
+    of_notices,
+    of_hot_partitions,
+    of_archive,
+    of_keys,
+    of_policies,
+    of_choices,
+)
+
+
+def _advised(subject: str, paragraph: str) -> StatusFinding:
+    """Return the warning for a paragraph that ends with its remedy, as other processes and older versions send them."""
+    _, separator, last_sentence = paragraph.rpartition(". ")
+    return StatusFinding("warning", subject, paragraph, last_sentence if separator else "")
+
+
+def _describe_problem(problem: NodeProblem) -> str:
+    ids = ", ".join(map(str, problem.partitions[:PARTITIONS_NAMED]))
+    if len(problem.partitions) > PARTITIONS_NAMED:
+        ids += ", …"
+    where = f" in {counted(len(problem.partitions), 'partition')} ({ids})" if ids else ""
+    detail = f": {problem.detail}" if problem.detail else ""
+    return f"{problem.node} is {problem.state}{where}{detail}"
