@@ -3,16 +3,20 @@
 from __future__ import annotations
 
 import asyncio
+import os
 from collections.abc import Awaitable, Callable, Sequence
 from pathlib import Path
 from typing import TypeAlias
 
 import pytest
 
+from tests.chaos.harness.load import create_table
 from tests.chaos.harness.report import Report
 from tests.chaos.harness.trial import Trial
 from tests.chaos.harness.zoned_cluster import REGION, ZonedCluster, zone_of, zoned_cluster
+from tests.support.waiting import eventually_async
 from trizone.cluster.ids import zones_of
+from trizone.toolkit.client import connect
 
 SEED = 20_265
 CUT_S = 3.0
@@ -20,6 +24,7 @@ CUT_S = 3.0
 LONG_S = 15.0
 LOSS_PERCENT = 10
 DELAY_S = 0.1
+PACKET_BYTES_MAX = 1400
 Harm: TypeAlias = Callable[[ZonedCluster, str], None]
 
 
@@ -90,6 +95,36 @@ async def test_a_zone_that_hears_nobody_and_one_that_is_cut_off_cost_nothing(tmp
 async def test_links_of_every_kind_are_cut_and_lose_packets(tmp_path: Path, report: Report) -> None:
     harms = [mute_to_zones, lossy, deaf_to_one, cut_off, deaf_to_zones, lossy, cut_off, mute_to_zones]
     await cut_links(tmp_path / "data", harms, LONG_S, report)
+
+
+@pytest.mark.rotating
+@pytest.mark.timeout(300)
+async def test_a_node_with_a_wrong_mtu_is_named_and_gives_up_its_leaders(tmp_path: Path) -> None:
+    async with zoned_cluster(tmp_path / "data") as cluster:
+        trial = Trial(cluster, SEED)
+        async with trial.working():
+            client = trial.client("large")
+            await create_table(client, "large")
+            partitions, node = await trial.whole(), trial.leader()
+
+            async def is_spared() -> bool:
+                await client.send_once("PutItem", {"TableName": "large", "Item": large_item()})
+                status = await asyncio.to_thread(connect(cluster.data).status)
+                named = [(each.node, each.reason) for each in status.impaired]
+                leaders = {each.leader for each in status.partitions}
+                return named == [(node, "failing-links")] and leaders.isdisjoint({node, None})
+
+            cluster.zones.lose_large(zone_of(node), PACKET_BYTES_MAX, *others(zone_of(node)))
+            await eventually_async(is_spared, f"{node} is impaired and leads nothing")
+            await trial.writes_to(partitions)
+            cluster.zones.heal(zone_of(node))
+            await client.close()
+    assert list(trial.faults_found()) == []
+
+
+def large_item() -> dict[str, object]:
+    """An item that no compression fits into one packet."""
+    return {"id": {"S": "large"}, "data": {"S": os.urandom(20_000).hex()}}
 
 
 @pytest.mark.soak(minutes=1)

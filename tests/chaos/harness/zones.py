@@ -119,6 +119,12 @@ class Zones:
         chance = f"numgen random mod 100 < {percent}"
         self._set(zone, _drop(f"iif != lo {chance}"), _drop(f"oif != lo {chance}"))
 
+    def lose_large(self, zone: str, largest_bytes: int, *others: str) -> None:
+        """Larger packets between the zone and the other zones get lost without a word, as with a wrong MTU."""
+        peers = ", ".join(map(self.address, others))
+        large = f"{{ {peers} }} meta length > {largest_bytes}"
+        self._set(zone, _drop(f"ip saddr {large}"), _drop(f"ip daddr {large}"))
+
     def _rules(self, others: Sequence[str], field: str, anything: str) -> str:
         rules = [f"ip {field} {self.address(other)}" for other in others] or [anything]
         return " ".join(map(_drop, rules))
