@@ -95,7 +95,7 @@ class Control:
         self.run_id = 0
         """Names this life of the member, and the catalog's branch that it writes."""
         self.view = View(timer_scale=timer_scale)
-        self._stall_watch = StallWatch()
+        self.stall_watch = StallWatch()
 
     @property
     def topology(self) -> Topology:
@@ -215,7 +215,7 @@ class Control:
             self._serving = serving
             self.inherited = self.topology.at
             self.view = View(timer_scale=self.view.timer_scale)  # a new leader collects fresh reports
-            self._stall_watch = StallWatch()
+            self.stall_watch = StallWatch()
             self._work.set()  # resume work left by a crash or the previous leader
         for listener in list(self._role_listeners):
             listener()
@@ -251,7 +251,7 @@ class Control:
         topology = self.topology
         if (place := topology.nodes.get(draining)) is not None:
             topology = replace(topology, nodes={**topology.nodes, draining: replace(place, draining=True)})
-        return Situation.of(topology, self.view, self.now(), self._rules, self._stall_watch.stalls)
+        return Situation.of(topology, self.view, self.now(), self._rules, self.stall_watch.stalls)
 
     # --- publishing changes ---
 
@@ -357,7 +357,7 @@ class Control:
             return None
         action, spent, began = None, 0.0, self.now()
         self._repairs_due = self._look_by = began + REPAIR_SECONDS  # in case the plan fails
-        stalls = self._stall_watch.observe(catalog.topology, self.view, began)
+        stalls = self.stall_watch.observe(catalog.topology, self.view, began)
         for action in plan_repairs(catalog.topology, self.view, began, self._rules, stalls):
             if action is not None:
                 break

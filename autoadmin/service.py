@@ -456,7 +456,7 @@ class AutoAdmin:
             region=self.region,
             refusals=self._identity.refusals(),
             broken_links=self._links.current(),
-            stalled_nodes=self._control.situation().stalls.to_wire(),
+            stalled_nodes=self._control.stall_watch.stalls.to_wire(),
             catalog_problems=self._adoption.problems(),
             expiring_certificates=[*self.expiring_certificates(), *reported],
             events=[*self._events.events, *self._audit.events()],

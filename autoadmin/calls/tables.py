@@ -184,11 +184,12 @@ class Tables:
         live, short = self._control.live(), self._control.view.short_of_space()
         nodes = nodes_with_room(catalog.topology, live, short, internal=bool(table.internal))
         view, impaired = self._control.view, self._control.view.impaired()
-        # Avoid nodes with hung disks, other impairments or nearly full disks, wherever their zone has another node.
-        for spared in (frozenset(view.hung(self._control.now())), impaired, Disks(view).filling()):  # the worst first
+        hung, avoided = frozenset(view.hung(self._control.now())), frozenset(self._control.stall_watch.stalls.avoided)
+        # Spare nodes with hung disks, stalled copies, impairments or nearly full disks, if their zone has another node.
+        for spared in (hung, avoided, impaired, Disks(view).filling()):  # the worst first
             nodes = sparing(catalog.topology, nodes, spared)
         absent = absent_nodes(catalog.topology, self._control.view, self._control.now(), self._settings.replace_after)
-        return place_tables(catalog.topology, nodes, counts, self._settings.leaders, absent, impaired)
+        return place_tables(catalog.topology, nodes, counts, self._settings.leaders, absent, impaired | avoided)
 
     async def _until_active(self, made: Table) -> None:
         """Wait for a new table, and for the ledger if that was created after it, to become ACTIVE."""

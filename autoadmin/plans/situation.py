@@ -373,9 +373,12 @@ def choose(
     A candidate holds no replica of the partition and shares no zone with a remaining voter. The replaced replica's zone
     is preferred. Other zones qualify only if those zones have no node left. Draining nodes qualify only after that, and
     only with `last_resort`. An empty result means wait for the nodes. `planned` counts the replicas already assigned to
-    each node in this plan. A node with a stalled replica gets no other, and an avoided one only as its zone's last.
+    each node in this plan. An avoided node qualifies only as its zone's last, and not if it is out of the leader's
+    reach.
     """
-    occupied = _nodes_of(partition) | situation.stalls.nodes | passed_over(situation, partition)
+    occupied = _nodes_of(partition) | passed_over(situation, partition)
+    if (leader := situation.leaders.get(partition.id)) is not None:
+        occupied |= situation.stalls.out_of_reach(leader.node)
 
     def is_free(node: NodePlace) -> bool:
         return node.id not in occupied and situation.has_room(node.id, partition)

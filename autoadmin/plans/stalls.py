@@ -2,7 +2,8 @@
 
 A joining replica *advances* when its log or its applied position grows, or while it lacks nothing. One that waits for a
 snapshot also advances while any copy on its node does, since a node runs only a few at once. Its clock runs only while
-its leader serves and has made it a learner: otherwise the delay is not its node's fault.
+its leader serves and has made it a learner: otherwise the delay is not its node's fault. A download begins anew
+whenever its node restarts, so that is no progress if it keeps happening.
 
 After `STALLED_AFTER_S` it is *stalled*, and its node is *avoided* for a time that doubles with each repetition. This is
 kept in memory only. Another leader of auto-admin finds it out again.
@@ -10,7 +11,8 @@ kept in memory only. Another leader of auto-admin finds it out again.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections import Counter
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from functools import cached_property
 from math import ceil
@@ -27,15 +29,20 @@ COPY_IDLE_S: Final = 6
 """A copy advances if its node has heard of it this recently. A source that makes one wait answers more often."""
 AVOIDED_MIN_S, AVOIDED_MAX_S = 60.0, 1800.0
 """A node that has not been avoided for the longest time begins with the shortest again."""
+RUNS_MAX: Final = 3
+"""A replica that still waits for its snapshot after so many runs of its node is stalled as each further one begins."""
+STALLS_PER_LINK_MAX: Final = 4
+"""With so many stalled replicas whose leaders share a node, their own node gets no more from that one."""
 MISSING_COPY: Final = (MembershipChange.REPLACE, MembershipChange.NONE)
 """The changes during which a partition lacks a copy. NONE adds one after a forced recovery."""
 
 
 class Stall(NamedTuple):
-    """A stalled replica. It `is_repair` if its partition lacks a copy meanwhile."""
+    """A stalled replica. It `is_repair` if its partition lacks a copy meanwhile. `source` is its leader's node."""
 
     partition: int
     node: int
+    source: int
     seconds: float
     is_repair: bool
 
@@ -48,9 +55,12 @@ class Stalls:
     avoided: Mapping[int, float] = field(default_factory=dict)
 
     @cached_property
-    def nodes(self) -> frozenset[int]:
-        """The nodes that have a stalled replica."""
-        return frozenset(each.node for each in self.replicas.values())
+    def _by_link(self) -> Counter[tuple[int, int]]:
+        return Counter((each.source, each.node) for each in self.replicas.values())
+
+    def out_of_reach(self, source: int) -> set[int]:
+        """Return the nodes to which no further copy from the node `source` may begin."""
+        return {node for node in self.avoided if self._by_link[source, node] >= STALLS_PER_LINK_MAX}
 
     def holds_up(self, partition: Partition) -> bool:
         """Return whether a replica that the partition wants is stalled."""
@@ -72,20 +82,35 @@ class _Avoidance(NamedTuple):
     incarnation: int
 
 
+class _Runs(NamedTuple):
+    """The runs of a node since it got a joining replica, and when the first and the last of them were first seen."""
+
+    incarnation: int
+    number: int
+    first_at: float
+    last_at: float
+
+    def with_run(self, incarnation: int, now: float) -> _Runs:
+        return self if incarnation == self.incarnation else _Runs(incarnation, self.number + 1, self.first_at, now)
+
+
 class StallWatch:
     """Remembers when each joining replica last advanced. `stalls` is the result of the last `observe`."""
 
     def __init__(self) -> None:
         self.stalls = Stalls()
         self._advanced: dict[int, tuple[tuple[int, int], float]] = {}  # by replica: its positions, and since when
+        self._runs: dict[int, _Runs] = {}  # by replica
         self._avoidances: dict[int, _Avoidance] = {}  # by node
 
     def observe(self, topology: Topology, view: View, now: float) -> Stalls:
         """Compare the nodes' latest reports with the earlier ones."""
         before, self._advanced = self._advanced, {}
-        stalled = {}
-        for partition, place, leader in _learners(topology, view, now):
-            seen = view.nodes[place.node]
+        learners, live = list(_learners(topology, view)), view.live(now)
+        self._count_runs([place for _, place, _ in learners], view, now)
+        stalled, limit_s = {}, STALLED_AFTER_S * view.timer_scale
+        for partition, place, source in (each for each in learners if each[1].node in live):
+            seen, leader = view.nodes[place.node], view.nodes[source].replicas[partition.id]
             own = seen.replicas.get(partition.id) or node_pb2.ReplicaReport(lacks_state=True)
             # The log of a replica without a state may grow for good, and still be of no use.
             positions = (0, 0) if own.lacks_state else (own.position, own.applied)
@@ -93,13 +118,24 @@ class StallWatch:
             if known != positions or _is_excused(own, leader, seen):
                 since = now
             self._advanced[place.replica] = positions, since
-            if now - since >= STALLED_AFTER_S * view.timer_scale:
+            runs = self._runs[place.replica]
+            if own.lacks_state and runs.number > RUNS_MAX and now - runs.last_at < limit_s:
+                since = runs.first_at
+            if now - since >= limit_s:
                 is_repair = partition.change in MISSING_COPY
-                stalled[place.replica] = Stall(partition.id, place.node, now - since, is_repair)
+                stalled[place.replica] = Stall(partition.id, place.node, source, now - since, is_repair)
         self._update_avoidances(stalled, view, now)
         avoided = {node: each.until - now for node, each in self._avoidances.items() if each.until > now}
         self.stalls = Stalls(stalled, avoided)
         return self.stalls
+
+    def _count_runs(self, learners: Iterable[ReplicaPlace], view: View, now: float) -> None:
+        """Note the restarts of these replicas' nodes, and forget all other replicas."""
+        before, self._runs = self._runs, {}
+        for place in learners:
+            runs = before.get(place.replica, _Runs(0, 0, now, now))
+            seen = view.nodes.get(place.node)
+            self._runs[place.replica] = runs if seen is None else runs.with_run(seen.report.incarnation, now)
 
     def _update_avoidances(self, stalled: Mapping[int, Stall], view: View, now: float) -> None:
         """Avoid the nodes of stalled replicas. Forgive those that have restarted, or have long been well."""
@@ -115,18 +151,15 @@ class StallWatch:
             self._avoidances[node] = _Avoidance(now + seconds, seconds, view.nodes[node].report.incarnation)
 
 
-def _learners(
-    topology: Topology, view: View, now: float
-) -> Iterator[tuple[Partition, ReplicaPlace, node_pb2.ReplicaReport]]:
-    """Yield each wanted replica on a live node that a serving leader has as a learner, with that leader's report."""
+def _learners(topology: Topology, view: View) -> Iterator[tuple[Partition, ReplicaPlace, int]]:
+    """Yield each wanted replica that a serving leader has as a learner, with that leader's node."""
     if not topology.enabled(Feature.COPY_PROGRESS):  # an older node does not report its copies
         return
-    live = view.live(now)
     for id_, leader in view.leaders().items():
         if leader.learners and leader.serving and (partition := topology.partitions.get(id_)) is not None:
             for place in partition.wanted_voters:
-                if place.replica in leader.learners and place.node in live:
-                    yield partition, place, view.nodes[leader.node].replicas[id_]
+                if place.replica in leader.learners:
+                    yield partition, place, leader.node
 
 
 def _is_excused(own: node_pb2.ReplicaReport, leader: node_pb2.ReplicaReport, seen: NodeSeen) -> bool:

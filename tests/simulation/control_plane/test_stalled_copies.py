@@ -114,6 +114,7 @@ def test_a_stalled_repair_without_another_node_is_reported_holds_up_no_other_zon
             site.add_node(NEW, site.a.zone)
             await site.stop(site.a)
             assert await until(lambda: service.summary.stalled_repairs, 60, 1), "no repair counts as stalled"
+            await asyncio.sleep(3 * STALLED_AFTER_S)  # the repairs that have got the turns stall too
             assert {target for _, target, _ in service.summary.stalled_repairs} == {NEW}
             assert any("have stood still" in each for each in (await site.status()).node_warnings)
             stalled, before = set(stalls_of(site).replicas), len(spare.hosted_all())
@@ -122,6 +123,35 @@ def test_a_stalled_repair_without_another_node_is_reported_holds_up_no_other_zon
             assert Budget.of(service._control.situation()).rebuilds == 4, "stalled repairs keep their turns"
             assert len(spare.hosted_all()) == before
         assert await until(lambda: not lacking(site), 40, 1)
+
+    run(story)
+
+
+@pytest.mark.slow
+def test_the_stalled_repairs_of_one_leader_do_not_hold_up_those_of_another_on_the_zone_s_last_node():
+    @shaped(zones=(1, 1, 1), partitions=24, replace_after=10)
+    async def story(site):
+        await fill(site, 200, 100)
+        site.network.cut(site.b.name, NEW)
+        site.add_node(NEW, site.a.zone)
+        await site.stop(site.a)
+        await asyncio.sleep(6 * STALLED_AFTER_S)
+        led_by_b = {each.partition_id for each in site.b.hosted_of(TABLE) if each.serving}
+        assert set(lacking(site)) <= led_by_b, "repairs with a sound link wait"
+        assert 0 < len(stalls_of(site).replicas) < len(lacking(site)), "stalled replicas pile up"
+
+    run(story)
+
+
+@pytest.mark.slow
+def test_a_new_table_gets_no_replica_on_an_avoided_node():
+    @shaped(zones=(2, 1, 1), partitions=3)
+    async def story(site):
+        with hidden(site):
+            node = site.add_node(NEW, site.a.zone)
+            assert await until(lambda: stalls_of(site).avoided, 120, 1)
+            await site.create("fresh")
+            assert not node.hosted_of("fresh")
 
     run(story)
 
@@ -148,6 +178,28 @@ def test_a_slow_copy_keeps_its_turn_and_shows_its_progress():
         assert seen[-1].bytes_per_second == pytest.approx(20_000, rel=1)
 
     with patch.object(keeper, "SNAPSHOT_START_BYTES", 0):  # so small a store would be rebuilt from the log
+        run(story)
+
+
+@pytest.mark.slow
+def test_a_copy_whose_node_restarts_again_and_again_goes_to_another_node():
+    @shaped(zones=(1, 1, 1), replace_after=60, settings=SLOW_SNAPSHOTS)
+    async def story(site):
+        await fill(site, 24, 100_000)
+        await asyncio.sleep(2)
+        node = site.add_node(NEW, site.a.zone)
+        await site.stop(site.a)
+        assert await until(lambda: changes(site, MembershipChange.REPLACE), 100)
+        site.add_node("node-a4", site.a.zone)
+        for _ in range(20):
+            if await until(lambda: not lacking(site), 20, 1):
+                break
+            await node.crash()
+            await asyncio.sleep(2)
+            node.start()
+        assert not lacking(site)
+
+    with patch.object(keeper, "SNAPSHOT_START_BYTES", 0):
         run(story)
 
 
