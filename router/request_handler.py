@@ -21,6 +21,7 @@ from msgspec.structs import replace
 from trizone.api.arns import Arns
 from trizone.api.http.messages import NO_REPLY, HttpRequest, HttpResponse, Respond, with_reason
 from trizone.api.table_names import table_name
+from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.monitoring import request_feed, usage_feed
 from trizone.cluster.monitoring.audit import AdminChange
 from trizone.cluster.requests.call import TableLockedError
@@ -153,12 +154,13 @@ class RequestHandler:
         except ApiError as error:
             if not lacks_name:
                 raise
-            return await self._reconsider(error)  # the policy of a resource that is still unknown may allow it
+            # The policy of a resource that is still unknown may allow it.
+            return await self._reconsider(error, self.context.catalog.topology)
         return await carry_out(self.plan(self.body, self.context), self.context.executor)
 
-    async def _reconsider(self, denial: ApiError) -> bytes:
-        """Run the request again if a newer catalog arrives. Otherwise raise the denial, or a retryable error."""
-        await self.context.catalog.reconsider(denial.detached(), self._started_at)
+    async def _reconsider(self, denial: ApiError, known: Topology) -> bytes:
+        """Run the request again on a newer catalog than `known`. Without one, raise the denial or a retryable error."""
+        await self.context.catalog.reconsider(denial.detached(), known, self._started_at)
         return await carry_out(self.make_plan(), self.context.executor)
 
     def done(self, result: storage_pb2.Reply | ApiError) -> None:
@@ -199,7 +201,7 @@ class RequestHandler:
     def fail(self, error: ApiError) -> None:
         """End the request with this error, unless it denies a name on a catalog that may be older than the request."""
         if is_denial(error) and self._is_valid() and not self.context.catalog.proof.covers(self._started_at):
-            self._gateway.run(Work(partial(self._reconsider, error)), self)
+            self._gateway.run(Work(partial(self._reconsider, error, self.context.catalog.topology)), self)
         else:
             self._refuse(error)
 

@@ -14,6 +14,7 @@ from types import MappingProxyType
 from typing import TypeVar
 
 from trizone.api.table_names import table_name
+from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.clients.catalog import CatalogClient
 from trizone.cluster.encryption.key_states import AWS_KEY, DISABLED, kms_error_text
 from trizone.cluster.identity.leader_contact import LeaderContact
@@ -86,13 +87,12 @@ class RouterCatalog(CatalogClient):
         await self.proof.attempt(now)
         return self.proof.covers(now)
 
-    async def reconsider(self, denial: ApiError, arrived_at: float) -> None:
-        """Check a denial that was just made for a request which arrived at this time of the boot clock.
+    async def reconsider(self, denial: ApiError, known: Topology, arrived_at: float) -> None:
+        """Check a denial that was made by the catalog `known`, for a request which arrived at this boot time.
 
         Returns if the catalog has changed, so that the lookup must be repeated. Otherwise raises the denial if the
         catalog is proven, and `ServiceUnavailable` if not.
         """
-        known = self._topology
         await self.proof.attempt(arrived_at)
         if self._topology is known:
             raise denial if self.proof.covers(arrived_at) else unproven()
@@ -106,7 +106,7 @@ class RouterCatalog(CatalogClient):
             except ApiError as error:
                 if not is_denial(error):
                     raise
-                await self.reconsider(error.detached(), arrived_at)
+                await self.reconsider(error.detached(), self._topology, arrived_at)
 
     def find(self, name: str) -> Table | None:
         """Return the table of this name or ARN, or None if it is missing, or being created, loaded or deleted."""

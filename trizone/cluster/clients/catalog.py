@@ -14,6 +14,7 @@ import asyncio
 import logging
 from collections.abc import Callable, Iterable
 from contextlib import suppress
+from functools import partial
 
 from google.protobuf.message import DecodeError
 from msgspec import MsgspecError
@@ -79,6 +80,7 @@ class CatalogClient:
         self._polls = 0
         self._changed: dict[asyncio.Future[None], None] = {}  # ordered, to keep the simulation deterministic
         self._refreshing: asyncio.Task[bool] | None = None
+        self._polling: asyncio.Task[None] | None = None
         self._tasks = Tasks()
         self._stream: Stream | None = None
         self._owes_announcement = False
@@ -254,6 +256,9 @@ class CatalogClient:
         answered = await self.ask_leader(REFRESH_TIMEOUT)
         if not answered and not self._topology.version:
             await self._ask_nodes(REFRESH_TIMEOUT)
+        elif not answered and self.watching and (self._polling is None or self._polling.done()):
+            # The watch may be silent too, and `_follow` would begin to poll only once that has timed out.
+            self._polling = self._tasks.restarting("catalog_poll", partial(self._ask_nodes, COPY_TIMEOUT))
         return answered
 
     async def _ask_nodes(self, seconds: float) -> None:
