@@ -114,6 +114,55 @@ def test_a_router_that_does_not_hear_auto_admin_serves_new_tables_indexes_and_st
     run(story, partitions=1)
 
 
+def test_a_table_that_arrives_just_after_its_denial_is_served():
+    async def story(ward):
+        router = ward.cluster.routers[1].router
+        before = router.catalog.topology
+        await ward.ask(ward.writer, "CreateTable", **definition("fresh"))
+        assert await until(lambda: router.catalog.find("fresh"), 1)
+        newest, run_plan = router.catalog.topology, router._gateway.run
+        router.catalog._topology = before
+
+        def run_and_update(plan, handler):
+            run_plan(plan, handler)
+            router.catalog._topology = newest  # as by the watch, in the same turn of the event loop
+
+        with patch.object(router._gateway, "run", run_and_update):
+            assert await outcome(ward, "PutItem", {"TableName": "fresh", "Item": KEY}) == ""
+
+    run(story, partitions=1)
+
+
+@pytest.mark.slow
+def test_a_router_whose_watch_has_fallen_silent_serves_a_table_whose_definition_changes():
+    async def story(ward):
+        ward.cluster.network.cut("router-2", "auto-admin")
+        await ward.ask(ward.writer, "UpdateTable", **STREAM)
+        await ward.put(ward.reader)
+
+    run(story, partitions=1)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("change", [STREAM, INDEX], ids=["stream", "index"])
+def test_a_leader_that_does_not_hear_auto_admin_hands_over_when_its_table_s_definition_changes(change):
+    async def story(ward):
+        await asyncio.sleep(15)  # the leaders spread
+        ward.cluster.network.cut("node-a", "auto-admin")
+        elections = ward.elections()
+        await ward.write_for(10)
+        assert (ward.node("node-a").leads, ward.elections()) == (True, elections)
+        await ward.ask(ward.writer, "UpdateTable", **change)
+        await ward.write_for(20)
+        catalog = ward.cluster.routers[0].router.catalog
+        table = catalog.find(TABLE)
+        new_partitions = sum(len(catalog.topology.partitions_of(each.table)) for each in table.global_indexes)
+        assert ward.elections() == elections + 1 + new_partitions
+        assert all(each.status == "ACTIVE" for each in table.global_indexes)
+
+    run(story)
+
+
 @pytest.mark.extended
 def test_a_router_without_proof_denies_nothing_and_serves_known_names_at_once():
     async def story(ward):
