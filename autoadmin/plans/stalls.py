@@ -3,7 +3,7 @@
 A joining replica *advances* when its log or its applied position grows, or while it lacks nothing. One that waits for a
 snapshot also advances while any copy on its node does, since a node runs only a few at once. Its clock runs only while
 its leader serves and has made it a learner: otherwise the delay is not its node's fault. A download begins anew
-whenever its node restarts, so that is no progress if it keeps happening.
+whenever its node restarts, so that is no progress if it keeps happening. Nothing advances on a node that nobody hears.
 
 After `STALLED_AFTER_S` it is *stalled*, and its node is *avoided* for a time that doubles with each repetition. This is
 kept in memory only. Another leader of auto-admin finds it out again.
@@ -106,11 +106,15 @@ class StallWatch:
     def observe(self, topology: Topology, view: View, now: float) -> Stalls:
         """Compare the nodes' latest reports with the earlier ones."""
         before, self._advanced = self._advanced, {}
-        learners, live = list(_learners(topology, view)), view.live(now)
+        live = view.live(now)
+        learners, unreported = list(_learners(topology, view)), view.heard_lately(now) - live
         self._count_runs([place for _, place, _ in learners], view, now)
         stalled, limit_s = {}, STALLED_AFTER_S * view.timer_scale
-        for partition, place, source in (each for each in learners if each[1].node in live):
-            seen, leader = view.nodes[place.node], view.nodes[source].replicas[partition.id]
+        for partition, place, source in learners:
+            if source not in live or place.node in unreported:  # only auto-admin may be cut off
+                continue
+            seen = view.nodes[place.node] if place.node in live else NodeSeen(node_pb2.Report(), now)
+            leader = view.nodes[source].replicas[partition.id]
             own = seen.replicas.get(partition.id) or node_pb2.ReplicaReport(lacks_state=True)
             # The log of a replica without a state may grow for good, and still be of no use.
             positions = (0, 0) if own.lacks_state else (own.position, own.applied)
@@ -148,7 +152,8 @@ class StallWatch:
             seconds = AVOIDED_MIN_S if last is None else last.seconds
             if last is not None and last.until <= now:
                 seconds = min(2 * seconds, AVOIDED_MAX_S)
-            self._avoidances[node] = _Avoidance(now + seconds, seconds, view.nodes[node].report.incarnation)
+            incarnation = view.nodes[node].report.incarnation if node in view.nodes else 0
+            self._avoidances[node] = _Avoidance(now + seconds, seconds, incarnation)
 
 
 def _learners(topology: Topology, view: View) -> Iterator[tuple[Partition, ReplicaPlace, int]]:

@@ -181,16 +181,35 @@ def test_a_slow_copy_keeps_its_turn_and_shows_its_progress():
         run(story)
 
 
+async def begin_slow_repair(site):
+    """Have a lost node's replica rebuilt on a new node, then add a spare to their zone. Return the new node."""
+    await fill(site, 24, 100_000)
+    await asyncio.sleep(2)
+    node = site.add_node(NEW, site.a.zone)
+    await site.stop(site.a)
+    assert await until(lambda: changes(site, MembershipChange.REPLACE), 100)
+    site.add_node("node-a4", site.a.zone)
+    return node
+
+
+@pytest.mark.slow
+def test_a_copy_whose_node_dies_goes_to_another_node_before_that_one_is_lost():
+    @shaped(zones=(1, 1, 1), replace_after=60, settings=SLOW_SNAPSHOTS)
+    async def story(site):
+        node = await begin_slow_repair(site)
+        await asyncio.sleep(5)
+        await node.crash()
+        assert await until(lambda: site.cluster.nodes[-1].hosted_of(TABLE), 2 * STALLED_AFTER_S, 1)
+
+    with patch.object(keeper, "SNAPSHOT_START_BYTES", 0):
+        run(story)
+
+
 @pytest.mark.slow
 def test_a_copy_whose_node_restarts_again_and_again_goes_to_another_node():
     @shaped(zones=(1, 1, 1), replace_after=60, settings=SLOW_SNAPSHOTS)
     async def story(site):
-        await fill(site, 24, 100_000)
-        await asyncio.sleep(2)
-        node = site.add_node(NEW, site.a.zone)
-        await site.stop(site.a)
-        assert await until(lambda: changes(site, MembershipChange.REPLACE), 100)
-        site.add_node("node-a4", site.a.zone)
+        node = await begin_slow_repair(site)
         for _ in range(20):
             if await until(lambda: not lacking(site), 20, 1):
                 break
