@@ -63,7 +63,7 @@ def router(url, key):
 
 def test_every_call_to_auto_admin_is_audited_unless_it_is_known_to_change_nothing(cluster):
     methods = {each for each in cluster.services.auto_admin._handlers(Handlers()).unary if each.startswith("Admin/")}
-    unaudited = {"Usage", "HotKeys", "Archive", "RollCall", "Claim", "Runs", "Refresh", "Status"}
+    unaudited = {"Usage", "HotKeys", "Archive", "RollCall", "Claim", "Runs", "Refresh", "Status", "Probe"}
     assert methods - set(AUDITED) == {f"Admin/{each}" for each in unaudited}
 
 
