@@ -52,7 +52,7 @@ if TYPE_CHECKING:
 FALLBACK_PROTOCOL = JsonProtocol("")
 """Encodes the errors of requests that belong to no API."""
 _THROTTLES = (PROVISIONED_EXCEEDED, THROTTLING, "RequestLimitExceeded")
-PATIENCE_MIN_S = 1.0
+PATIENCE_MIN_S = 0.25
 """A client that leaves sooner has not given the cluster its chance."""
 _NO_BODY: dict[str, Any] = {}  # placeholder until the body is decoded; never modified
 _log = logging.getLogger("trizone.router.gateway")  # the whole pipeline logs under one name
@@ -296,14 +296,16 @@ class RequestHandler:
             return False
         if self._received.has_left:
             return seconds >= PATIENCE_MIN_S
-        return status >= 500 or (status == 200 and trail is not None and trail.failed_at is not None)
+        # Only a batch succeeds in part. Other operations have made up for a failed call, or did not need it.
+        has_failed_call = trail is not None and trail.failed_at is not None
+        return status >= 500 or (status == 200 and has_failed_call and self.name.startswith("Batch"))
 
     def _count_failure(self, trail: CallTrail | None, now: float) -> None:
         topology, name = self.context.catalog.topology, self.body.get("TableName")
         step = trail and (trail.failed_at or next(reversed(trail.steps), None))
         table = topology.table_named(table_name(name)) if type(name) is str else step and topology.table(step.table)
         node = step and topology.node(step.node)
-        self._gateway.failures.add(table.name if table else "", node.name if node else "", now)
+        self._gateway.failures.add(table.name if table else "", node.name if node else "", now, is_batch=not name)
 
     def _description(
         self, status: int, error: str, message: str, seconds: float, *, is_brief: bool

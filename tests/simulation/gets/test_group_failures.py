@@ -95,6 +95,36 @@ def test_gets_outlive_their_silent_node_and_each_keeps_a_record_of_it(consistent
     on_one_partition(story)
 
 
+def test_gets_that_succeed_after_their_group_has_failed_are_not_reported_as_failures():
+    async def story(shop):
+        for _ in range(4):
+            leader(shop).hand_over_all()
+            await asyncio.sleep(0.5)
+            assert found(await shop.send(gets(shop))) == items()
+            await asyncio.sleep(4)
+        assert shop.router.gets.answered < 4 * COUNT, "no group has failed"
+        assert not shop.router._record.failing
+
+    on_one_partition(story)
+
+
+@pytest.mark.parametrize(("timeout_s", "is_reported"), [(0.3, True), (0.05, False)])
+def test_gets_whose_clients_keep_timing_out_are_reported_unless_these_hardly_wait(timeout_s, is_reported):
+    async def story(shop):
+        shop.cluster.network.slow_link(shop.member.name, leader(shop).name, 0.4)
+        for _ in range(7):
+            answers = shop.send(requests := gets(shop))
+            await asyncio.sleep(timeout_s)
+            for request in requests:
+                request.has_left = True
+                shop.router.abandon(request)
+            await answers
+            await asyncio.sleep(2)
+        assert bool(shop.router._record.failing) == is_reported
+
+    on_one_partition(story)
+
+
 def test_a_slow_group_is_read_once_and_its_gets_are_kept_as_slow():
     async def story(shop):
         shop.cluster.network.slow_link(shop.member.name, leader(shop).name, 0.3)

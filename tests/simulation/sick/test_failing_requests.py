@@ -14,6 +14,9 @@ from tests.simulation.sick.stories import TABLE, run
 from tests.support.mutants.patches import replaced
 from tests.support.mutants.registry import Mutants
 from tests.support.mutants.suites import MutantTests
+from trizone.cluster.failures import failure_of
+from trizone.cluster.requests.executor import Executor
+from trizone.dynamo.errors import internal
 from trizone.router.admin.failed_requests import FailedRequests
 from trizone.router.request_handler import RequestHandler
 
@@ -72,6 +75,25 @@ def test_lasting_failures_are_a_finding_with_their_table_and_node_until_they_end
         assert not await causes_in(ward.cluster)
 
     run(story, router_settings={"retry_seconds": 3.0})
+
+
+@pytest.mark.slow
+def test_items_of_batches_that_a_node_answers_with_a_server_error_are_a_finding():
+    replied, sick = Executor._replied, set()
+
+    def with_errors(executor, lane, replies, size):
+        for reply in replies.replies if lane.node in sick else ():
+            reply.failure.CopyFrom(failure_of(internal()))
+        replied(executor, lane, replies, size)
+
+    async def story(ward):
+        sick.add(ward.node("node-a").node.identity.node)
+        replies = await asyncio.gather(*await send(ward, 16, batch))
+        assert not any(each.error for each in replies)
+        assert [(each.subject, each.state) for each in await causes_in(ward.cluster)] == [(TABLE, "failing")]
+
+    with patch.object(Executor, "_replied", with_errors):
+        run(story)
 
 
 @pytest.mark.extended

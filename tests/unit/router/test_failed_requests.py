@@ -38,3 +38,34 @@ def test_failures_that_are_spread_over_many_tables_are_reported_together():
 
 def test_only_the_worst_tables_are_reported():
     assert len(reported(60, 1, table=lambda number: f"table-{number % 50}")) == TABLES_REPORTED
+
+
+def test_failures_in_bursts_last_from_one_burst_to_the_next():
+    """Threads that all wait for one node time out together."""
+    answered = Counter()
+    failures = FailedRequests(answered.copy)
+    for now in range(200):
+        for _ in range(32 if now % 25 == 0 and now <= 100 else 0):
+            answered["orders"] += 1
+            failures.add("orders", "node-a", now)
+        assert bool(failures.lasting(now)) == (25 <= now <= 135), now
+
+
+def test_earlier_successes_do_not_hide_the_failures_of_clients_that_have_slowed_down():
+    answered = Counter()
+    failures = FailedRequests(answered.copy)
+    failures.add("orders", "node-a", 0)
+    answered["orders"] += 200_000
+    for now in range(20, 50):
+        answered["orders"] += 2
+        failures.add("orders", "node-a", now)
+    assert [(each.failed, each.seconds) for each in failures.lasting(50)] == [(30, 30)]
+
+
+def test_rare_failures_of_batches_are_not_measured_by_the_table_s_few_other_requests():
+    answered = Counter()
+    failures = FailedRequests(answered.copy)
+    for now in range(0, 30, 5):
+        answered.update({"": 10_000, "orders": 1})
+        failures.add("orders", "node-a", now, is_batch=True)
+    assert not failures.lasting(30)

@@ -23,6 +23,7 @@ STEPS_MAX: Final = 24
 TRAILS_MAX: Final = 20_000
 TRAIL_S: Final = 60.0
 """A trail that nobody takes, such as that of a commit after the answer, is dropped at this age."""
+_SERVER_ERRORS: Final = ("InternalServerError", "ServiceUnavailable")
 _REASONS: Final = {number: name.lower().replace("_", " ") for name, number in common_pb2.Refusal.Reason.items()}
 
 
@@ -95,6 +96,8 @@ class CallTrails(OrderedDict[str, CallTrail]):
         outcome = AttemptOutcome.FAILED if reply.HasField("failure") else AttemptOutcome.ANSWERED
         self.attempt_ended(request, request.node, outcome, now)
         self._call_ended(request, reply.node_ms / 1000, now)
+        if reply.failure.type in _SERVER_ERRORS:
+            self._note_outage(request, now)
 
     def call_failed(self, request: PendingRequest, now: float, *, is_outage: bool = False) -> None:
         """Note that the executor has given up a call, in an attempt or between two.
@@ -105,13 +108,17 @@ class CallTrails(OrderedDict[str, CallTrail]):
             outcome = AttemptOutcome.NO_ANSWER if request.node else AttemptOutcome.NOT_SENT
             self.attempt_ended(request, request.node, outcome, now)
         self._call_ended(request, 0.0, now)
-        if is_outage and request.call.request_id and (trail := self._trail_of(request, now)) is not None:
-            trail.failed_at = TrailStep(request.call.table.id, request.partition.id, request.node, "")
+        if is_outage:
+            self._note_outage(request, now)
 
     def drop_old(self, now: float) -> None:
         """Drop the trails that nobody has taken."""
         while self and next(iter(self.values())).noted_at < now - TRAIL_S:
             self.popitem(last=False)
+
+    def _note_outage(self, request: PendingRequest, now: float) -> None:
+        if request.call.request_id and (trail := self._trail_of(request, now)) is not None:
+            trail.failed_at = TrailStep(request.call.table.id, request.partition.id, request.node, "")
 
     def _call_ended(self, request: PendingRequest, working_s: float, now: float) -> None:
         trail, seconds = self._trail_of(request, now), now - request.started_at
