@@ -19,6 +19,7 @@ from trizone.toolkit.client.findings import (
     HOT_PARTITIONS,
     UNENFORCED_POLICIES,
     StatusFinding,
+    abridged,
     findings_of,
 )
 from trizone.toolkit.client.move_status import MOVES_NAMED, describe_moves
@@ -100,7 +101,7 @@ def show(status: Status, *, as_json: bool, details: bool = False, names_options:
         print_table(("table", "state", "partitions", "with leader", "note"), _table_health(status))
         if names_options:
             print("\n--details shows every partition and replica, --table NAME those of one table.")
-    findings, sections = findings_of(status), _sections(status)
+    findings, sections = list(abridged(findings_of(status))), _sections(status)
     for finding in findings:
         if not _is_in_section(finding, sections):
             print("\n" + "\n  ".join(map(printable, finding.lines)))

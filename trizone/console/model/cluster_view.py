@@ -27,7 +27,7 @@ from trizone.console.model.cells import (
     table_link,
 )
 from trizone.console.model.table_view import key_label
-from trizone.toolkit.client.findings import StatusFinding, findings_of
+from trizone.toolkit.client.findings import StatusFinding, abridged, findings_of
 from trizone.toolkit.client.move_status import describe_moves
 from trizone.toolkit.client.status_model import PartitionStatus, Status, health_of
 
@@ -127,7 +127,7 @@ class ClusterPicture:
 
     @cached_property
     def _findings(self) -> list[StatusFinding]:
-        return findings_of(self.status)
+        return list(abridged(findings_of(self.status)))
 
     @cached_property
     def health(self) -> str:

@@ -7,7 +7,7 @@ the drill all show that one list, and judge nothing themselves. A new kind of tr
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 from typing import Final, Literal, TypeAlias
 
@@ -23,6 +23,7 @@ Severity: TypeAlias = Literal["unavailable", "degraded", "warning", "note"]
 SEVERITIES: Final[tuple[Severity, ...]] = ("unavailable", "degraded", "warning", "note")
 """The worst comes first. With "unavailable", some reads or writes of items fail. A note leaves a cluster healthy."""
 PARTITIONS_NAMED: Final = 5
+TABLES_NAMED: Final = 3
 ROUTERS: Final = "routers"
 ARCHIVE, ENCRYPTION, HOT_PARTITIONS = "archive", "encryption", "hot partitions"
 UNENFORCED_POLICIES, AMBIGUOUS_POLICIES = "unenforced policies", "ambiguous policies"
@@ -71,6 +72,19 @@ def findings_of(status: Status) -> list[StatusFinding]:
 def causes_of(status: Status) -> list[StatusFinding]:
     """Return the findings that keep the cluster from being healthy."""
     return [finding for finding in findings_of(status) if finding.severity != "note"]
+
+
+def abridged(findings: Sequence[StatusFinding]) -> Iterator[StatusFinding]:
+    """Yield the findings for a reader. Beyond the first tables in a state, one finding counts the others."""
+    totals, seen = Counter(each.state for each in findings), Counter[str]()
+    for each in findings:
+        seen[each.state] += 1
+        others = totals[each.state] - TABLES_NAMED
+        if each.state not in _TABLE_STATES or seen[each.state] <= TABLES_NAMED or others == 1:
+            yield each
+        elif seen[each.state] == TABLES_NAMED + 1:
+            verb = "are" if _TABLE_STATES[each.state][1] == "is" else "have"
+            yield replace(each, subject="tables", text=f"{others:,} more tables {verb} {each.state}.")
 
 
 def of_tables(status: Status) -> Iterator[StatusFinding]:

@@ -73,3 +73,15 @@ def test_an_acknowledged_event_stays_as_a_note_and_passes_the_check(capsys):
     status = replace(ROLLED_BACK, past_events=(replace(EVENT, is_acknowledged=True),))
     assert checked(status, capsys) == (0, [])
     assert [each.severity for each in findings_of(status)] == ["note"]
+
+
+def test_many_tables_in_one_state_do_not_crowd_out_the_cause(capsys):
+    status = EXAMPLES[findings.of_tables]
+    degraded = replace(HEALTHY.partitions[0], state="degraded")
+    tables = tuple(replace(degraded, table=f"table-{number}") for number in range(1_000))
+    status = replace(status, partitions=tables, problems=EXAMPLES[findings.of_replicas].problems)
+    show(status, as_json=False)
+    for shown in (capsys.readouterr().out, "\n".join(ClusterPicture(status).findings)):
+        assert (shown.count("is degraded in"), "997 more tables are degraded." in shown) == (3, True)
+        assert ("Node a1 does not answer" in shown, "a1 is halted" in shown) == (True, True)
+    assert len(checked(status, capsys)[1]) == 1_002
