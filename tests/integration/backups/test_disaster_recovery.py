@@ -181,6 +181,11 @@ def test_an_original_keeps_what_its_copy_deletes_and_then_needs_only_its_own_fol
     with site.cluster("original") as client:
         eventually(lambda: "has forked" in (shown := site.command("status")) and "still need" not in shown)
         assert json.loads(site.command("status", "--json"))["archive"]["forked_from"] == shared.name
+        assert "trizone cluster acknowledge rollback" in site.command("status", "--check", code=3)
+        assert "no warning" in site.command("cluster", "acknowledge", "failed-job")
+        assert "Acknowledged: The cluster was rolled back" in site.command("cluster", "acknowledge", "rollback")
+        site.command("status", "--check", "--wait", "30")
+        assert "An operator has acknowledged this." in site.command("status")
         site.verdicts("--read-data", code=0)
         shutil.rmtree(shared)
         (site.archive / f"catalogs/latest-{shared.name}").unlink()

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import asyncio
 from collections import deque
-from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager
+from collections.abc import AsyncIterator, Iterable
+from contextlib import AsyncExitStack, asynccontextmanager
 from typing import Final
 
 from tests.simulation.harness.cluster import CLUSTER_ID, SimulatedCluster
@@ -22,8 +22,18 @@ LOOK_INTERVAL_S: Final = 5.0
 async def causes_in(cluster: SimulatedCluster) -> list[StatusFinding]:
     """Return what `trizone status --check` would print now, except for the clocks: simulated ones are always wrong."""
     addresses = cluster.auto_admin_addresses, cluster.node_addresses
-    survey = await take_survey(cluster.network.transport("operator"), CLUSTER_ID, cluster.place.region, *addresses)
+    transport = cluster.network.transport(f"{cluster.place.prefix}operator")
+    survey = await take_survey(transport, CLUSTER_ID, cluster.place.region, *addresses)
     return [each for each in causes_of(status_of("", survey)) if each.subject != "clocks"]
+
+
+@asynccontextmanager
+async def honest_statuses(clusters: Iterable[SimulatedCluster], violations: list[str]) -> AsyncIterator[None]:
+    """Watch the status of each region during the block, and then add to `violations`."""
+    async with AsyncExitStack() as stack:
+        found = {each.place.region: await stack.enter_async_context(HonestStatus(each).watching()) for each in clusters}
+        yield
+    violations += [f"{region}: {text}" for region, texts in found.items() for text in texts]
 
 
 class HonestStatus:

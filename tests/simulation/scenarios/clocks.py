@@ -14,6 +14,7 @@ from random import Random
 from typing import Final
 from unittest.mock import patch
 
+from tests.simulation.checkers.honest_status import honest_statuses
 from tests.simulation.checkers.restores import WriteHistory, recovery_request, table_request
 from tests.simulation.harness.cluster import Member
 from tests.simulation.harness.linked_regions import EAST, TABLE, WEST, LinkedRegions
@@ -98,7 +99,8 @@ class _Clocks:
     async def run(self) -> Outcome:
         try:
             await self._prepare()
-            await self._storm()
+            async with honest_statuses(self._regions.clusters.values(), self._violations):
+                await self._storm()
             await self._check()
         except Failed as failed:
             self._violations.append(str(failed))

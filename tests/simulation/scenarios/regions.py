@@ -17,6 +17,7 @@ from typing import Any, Final
 from unittest.mock import patch
 
 from tests.simulation.checkers.global_indexes import unfinished_indexes, wrong_indexes
+from tests.simulation.checkers.honest_status import honest_statuses
 from tests.simulation.checkers.regions import (
     broken_rules,
     changes_of,
@@ -210,7 +211,8 @@ class _Regions:
         """All phases."""
         try:
             await self._prepare()
-            await self._break()
+            async with honest_statuses(self.clusters, self.violations):
+                await self._break()
             await self._come_to_rest()
             self.violations += self._found()
         except Failed as failed:

@@ -17,6 +17,7 @@ from unittest.mock import patch
 
 from tests.simulation.checkers import journals as checks
 from tests.simulation.checkers.global_indexes import unfinished_indexes, wrong_indexes
+from tests.simulation.checkers.honest_status import honest_statuses
 from tests.simulation.checkers.replicas import all_served, describe, owners_of, topology_of
 from tests.simulation.faults.journals import WEIGHTS, JournalFaults, order_detach, owned_journals
 from tests.simulation.faults.splits import Splitter
@@ -201,7 +202,8 @@ class _Strong:
     async def main(self) -> None:
         try:
             await asyncio.gather(*map(started, self._of.values()))
-            await self._storm()
+            async with honest_statuses(self._of.values(), self._violations):
+                await self._storm()
             if self.between.lost and await self._has_lost_its_survivor():
                 await self._detach()
             else:
