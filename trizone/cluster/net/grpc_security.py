@@ -140,7 +140,8 @@ def connection_problem(details: str) -> str:
         return "its certificate is for another role or cluster"
     if "tls handshake failed" in details or "ssl handshake failed" in details:
         return "no TLS handshake: it lacks TLS, or a certificate has expired or is from another authority"
-    return "it is unreachable, hangs, or closes the connection" if "handshake" in details else ""
+    is_unanswered = "handshake" in details or "before receiving settings frame" in details  # HTTP/2's handshake
+    return "it is unreachable, hangs, or closes the connection" if is_unanswered else ""
 
 
 def operator_of(context: aio.ServicerContext[bytes, bytes]) -> CallingOperator:

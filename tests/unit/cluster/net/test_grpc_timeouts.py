@@ -1,6 +1,7 @@
-"""A call's timeout runs on the event loop's clock, whatever the calendar shows."""
+"""A call's timeout runs on the event loop's clock, whatever the calendar shows, and a frozen peer is explained."""
 
 import asyncio
+import socket
 import time
 
 import pytest
@@ -32,3 +33,16 @@ def test_a_wrong_calendar_neither_shortens_nor_extends_a_timeout(monkeypatch, er
     right = time.time
     monkeypatch.setattr(time, "time", lambda: right() + error_s)
     asyncio.run(story())
+
+
+def test_a_peer_that_accepts_a_connection_and_says_nothing_is_said_to_hang():
+    async def story(address):
+        transport = GrpcTransport()
+        try:
+            with pytest.raises(TransportError, match="failed: it is unreachable, hangs"):
+                await transport.call(address, "Test/Echo", b"", 30)
+        finally:
+            await transport.close()
+
+    with socket.create_server(("127.0.0.1", 0)) as frozen:
+        asyncio.run(story(f"127.0.0.1:{frozen.getsockname()[1]}"))
