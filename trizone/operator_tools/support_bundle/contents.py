@@ -10,6 +10,7 @@ from typing import Final
 import msgspec
 
 from trizone.cluster.shown_settings import without_url_credentials
+from trizone.toolkit.client.findings import StatusFinding
 
 BYTES_MAX: Final = 256 << 20
 """The limit on the total size of all files but the summary, before compression."""
@@ -42,6 +43,7 @@ class BundleContents:
     """Everything that has been collected so far, in memory.
 
     `files` are by path. `feature_levels` are by the region's folder, and None where no catalog was received.
+    `findings` are by the region's folder too, and lack a region that gave no status.
     """
 
     def __init__(self, bytes_max: int = BYTES_MAX) -> None:
@@ -49,6 +51,7 @@ class BundleContents:
         self.missing: list[MissingPart] = []
         self.processes: list[ProcessSummary] = []
         self.feature_levels: dict[str, int | None] = {}
+        self.findings: dict[str, list[StatusFinding]] = {}
         self._bytes_left = bytes_max
         self._folders: set[str] = set()
 

@@ -11,7 +11,7 @@ import msgspec
 
 from trizone.cluster.catalog.jobs import Job
 from trizone.cluster.shown_settings import HIDDEN
-from trizone.toolkit.client.findings import findings_of
+from trizone.toolkit.client.findings import StatusFinding, findings_of
 from trizone.toolkit.client.status_model import PartitionStatus, Status
 
 HASH_DIGITS_SHOWN: Final = 4
@@ -31,12 +31,15 @@ def public_status(status: Status) -> dict[str, object]:
             replace(each, detail=_without_data(each.detail), remedy=_without_data(each.remedy))
             for each in status.problems
         ],
-        "findings": [
-            replace(each, text=_without_data(each.text), remedy=_without_data(each.remedy))
-            for each in findings_of(status)
-        ],
+        "findings": public_findings(status),
         "silent": sorted(status.silent),  # the addresses that did not answer
     }
+
+
+def public_findings(status: Status) -> list[StatusFinding]:
+    """Return all findings, the most severe first."""
+    found = findings_of(status)
+    return [replace(each, text=_without_data(each.text), remedy=_without_data(each.remedy)) for each in found]
 
 
 def public_events(status: Status) -> list[dict[str, str]]:

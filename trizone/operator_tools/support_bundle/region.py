@@ -30,7 +30,7 @@ from trizone.operator_tools.support_bundle import sources
 from trizone.operator_tools.support_bundle.attempts import NoAnswer, attempt, in_thread
 from trizone.operator_tools.support_bundle.contents import BundleContents
 from trizone.operator_tools.support_bundle.process_files import ProcessAnswers, add_process
-from trizone.operator_tools.support_bundle.public_status import public_events, public_status
+from trizone.operator_tools.support_bundle.public_status import public_events, public_findings, public_status
 from trizone.toolkit.client.cluster_client import ClusterClient
 from trizone.toolkit.client.kept_records import audit_records, kept_requests
 from trizone.toolkit.client.operator_access import operator_security, operator_transport
@@ -128,6 +128,7 @@ class RegionCollector:
         self._cluster_id = self._cluster_id or catalog.cluster_id
         folder = contents.new_folder(status.region)
         contents.feature_levels[folder] = catalog.feature_level if status.has_catalog else None
+        contents.findings[folder] = public_findings(status)
         contents.add_json(folder, "status.json", public_status(status))
         contents.add_json(folder, "events.json", public_events(status))
         if not status.has_catalog:

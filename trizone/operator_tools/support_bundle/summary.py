@@ -1,13 +1,16 @@
-"""Writes the summary of a support bundle: which processes answered, with which version, and what is missing."""
+"""Writes the summary of a support bundle: the findings, which processes answered, and what is missing."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator
+from typing import Final
 
 from trizone.cluster.process_report import VERSION
 from trizone.operator_tools.support_bundle.contents import BundleContents, ProcessSummary, indented_json
 from trizone.operator_tools.support_bundle.public_status import iso_time
 from trizone.toolkit.terminal.text import printable
+
+FINDINGS_NAMED: Final = 20
 
 
 def summary_files(contents: BundleContents, now: float) -> dict[str, bytes]:
@@ -29,6 +32,12 @@ def _lines(contents: BundleContents, now: float) -> Iterator[str]:
     yield ""
     for region, level in sorted(contents.feature_levels.items()):
         yield f"The feature level of {region} is {'unknown' if level is None else level}."
+    for region, findings in sorted(contents.findings.items()):
+        yield ""
+        yield f"Findings in {region}:" if findings else f"The status of {region} has no findings."
+        yield from (f"  {each.severity}: {each.line}" for each in findings[:FINDINGS_NAMED])
+        if len(findings) > FINDINGS_NAMED:
+            yield f"  {region}/status.json lists all {len(findings):,}."
     yield ""
     yield "Processes:"
     for each in sorted(contents.processes, key=lambda each: each.folder):

@@ -203,6 +203,7 @@ def test_a_half_dead_cluster_gives_the_rest_in_time(data, tmp_path):
         assert {("us-east-1a-1", "metrics"), ("us-east-1b-1", "metrics"), ("us-east-1", "events")} < set(bundle.missing)
         assert [table["name"] for table in bundle.json("us-east-1/status.json")["tables"]] == ["orders"]
         assert "us-east-1/requests.json" in bundle.files
+        assert b"unavailable: Table orders has no majority" in bundle.files["summary.txt"]
         assert not bundle.reveals("planted", *secrets_of(data))
     assert bundles["data"].missing["us-east-1b-1", "metrics"] == "It did not answer within 3 s."
     assert bundles["data"].missing["router-2", "metrics"] == "Connection refused."

@@ -5,7 +5,7 @@ import pytest
 from tests.support.markers import decoded
 from trizone.cluster.catalog.jobs import Job, PartProgress
 from trizone.operator_tools.support_bundle.contents import BundleContents, MissingPart, ProcessSummary, indented_json
-from trizone.operator_tools.support_bundle.public_status import public_events, public_status
+from trizone.operator_tools.support_bundle.public_status import public_events, public_findings, public_status
 from trizone.operator_tools.support_bundle.summary import summary_files
 from trizone.toolkit.client.status_model import NodeProblem, PartitionStatus, Status
 
@@ -51,6 +51,17 @@ def test_a_process_cannot_forge_a_line_of_the_summary():
     assert "Nothing is missing." not in text.splitlines()
     assert "\x1b" not in text
     assert "secret@" not in text
+
+
+def test_the_summary_has_the_first_findings_of_each_region_without_keys():
+    problems = tuple(NodeProblem(f"n{n}", "stopped", (), f"row {KEY.hex()} is damaged", "Look.") for n in range(30))
+    contents = BundleContents()
+    contents.findings = {"east": public_findings(Status("", (), (), problems=problems)), "west": []}
+    lines = summary_files(contents, 0)["summary.txt"].decode().splitlines()
+    assert "  warning: n0 is stopped: row (hidden) is damaged. Look." in lines
+    assert not [line for line in lines if "n29" in line]
+    assert f"  east/status.json lists all {len(contents.findings['east'])}." in lines
+    assert "The status of west has no findings." in lines
 
 
 def test_the_status_keeps_no_key_hash_or_row():
