@@ -112,7 +112,8 @@ def of_nodes(status: Status) -> Iterator[StatusFinding]:
     """Yield a finding for each missing storage node, and one for too few zones."""
     for name in status.absent_nodes:
         text = f"Node {name} does not answer, and was not decommissioned."
-        yield StatusFinding("degraded", name, text, f"Start it again, or run trizone node decommission {name}.")
+        remedy = f"Start it again, or, if its zone has another node, run trizone node decommission {name}."
+        yield StatusFinding("degraded", name, text, remedy)
     zones = {each.zone for each in status.processes if each.role == "storagenode"}
     if 0 < len(zones) < REPLICAS:
         text = f"The storage nodes are in only {counted(len(zones), 'zone')}."

@@ -26,7 +26,7 @@ _FAULT_TEXTS: Final[dict[str, str]] = {
     LinkFault.NARROW: "The link from {source} to {target} passes small messages, but large ones are lost or crawl.",
     LinkFault.LOSSY: "The connections from {source} to {target} keep breaking.",
 }
-REFUSED_REMEDY: Final = "Some processes refuse each other, which can cause this. Resolve that first."
+REFUSED_REMEDY: Final = "Some processes refuse each other, which can cause this. Look at that first."
 
 
 @dataclass(frozen=True)

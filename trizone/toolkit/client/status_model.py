@@ -244,6 +244,8 @@ def status_of(endpoint: str, survey: Survey, launched: Sequence[ProcessRecord] =
     refusals |= {text for member in members.values() for text in member.refusals}
     node_names = {node.node: node.name for node in catalog.nodes}
     links = broken_links(reports.values(), node_names, _routers(members.values()), members)
+    if refusals:  # they may be harmless, as during a rebuild, so each link keeps its own remedy too
+        links = tuple(replace(link, remedy=f"{REFUSED_REMEDY} {link.remedy}") for link in links)
     nodes = [node for node in catalog.nodes if not node.removed]
     region = max((member.region for member in members.values()), default="")
     records = merge_records({}, map(record_from_wire, catalog.records))
@@ -276,7 +278,7 @@ def status_of(endpoint: str, survey: Survey, launched: Sequence[ProcessRecord] =
         events=tuple((each.time, each.text) for member in members.values() for each in member.events),
         clocks=clock_problems(reports.values()),
         impaired=impaired_nodes(reports.values()),
-        broken_links=tuple(replace(link, remedy=REFUSED_REMEDY) for link in links) if refusals else links,
+        broken_links=links,
         node_warnings=(
             *node_warnings(nodes, reports, region),
             *router_warnings(_routers(members.values()), nodes),

@@ -17,7 +17,7 @@ from trizone.toolkit.client.status_model import ArchiveStatus, EncryptionStatus,
     ("down", "code", "first_line"),
     [
         ("", 0, "healthy"),
-        ("a2", 3, "degraded: Node a2 does not answer, and was not decommissioned"),
+        ("a2", 3, "degraded: Node a2 does not answer, and was not decommissioned. Start it again, or, if its zone has"),
         ("b1", 3, "degraded: Table orders is degraded in 1 partition"),
         ("m2", 3, "degraded: Auto-admin m2 does not answer"),
         ("m1", 3, "degraded: Auto-admin has no leader"),
@@ -48,6 +48,16 @@ def test_a_warning_of_the_status_fails_the_check(capsys, warning):
     show(status, as_json=False)
     assert check_status(lambda: [status], 0, as_json=False) == 3
     assert capsys.readouterr().out.count("MARK") == 2
+
+
+def test_a_broken_link_keeps_its_remedy_beside_a_refusal(capsys):
+    answers = SurveyAnswers()
+    answers.reports["b1"].broken_links.add(source="b1", node=1)
+    answers.reports["a2"].refusals.append("a2 refuses a call for its former id.")
+    check_status(lambda: [answers.status()], 0, as_json=False)
+    (line,) = (each for each in capsys.readouterr().out.splitlines() if "b1 does not reach a1" in each)
+    assert "refuse each other" in line
+    assert "Check the firewall" in line
 
 
 def test_waiting_outlasts_an_unreachable_cluster(capsys, monkeypatch):
