@@ -109,7 +109,7 @@ class _Nodes(NoNodes):
 
     def __init__(self, is_flaky):
         super().__init__(empty=True)
-        self.calls, self.clients, self._is_flaky = [], {}, is_flaky
+        self.calls, self._is_flaky = [], is_flaky
 
     def _result(self, call):
         self.calls.append((call.table.id, call.key, call.operation, call.operation_id))

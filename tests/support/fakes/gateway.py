@@ -11,6 +11,7 @@ from tests.support.builders.router import request_context
 from tests.support.fakes.router_plans import PlanCatalog
 from trizone.cluster.faults.agent import FaultAgent
 from trizone.cluster.net.memory_transport import MemoryNetwork, MemoryTransport
+from trizone.cluster.requests.deadlines import ClientDeadlines
 from trizone.cluster.requests.executor import Executor
 from trizone.cluster.requests.trails import CallTrails
 from trizone.cluster.wire import storage_pb2
@@ -90,6 +91,7 @@ class NoNodes:
 
     def __init__(self, empty: bool) -> None:
         self._empty = empty
+        self.clients = ClientDeadlines()
 
     def _result(self, call: Call) -> storage_pb2.Reply | ApiError:
         if not self._empty:

@@ -18,7 +18,6 @@ from tests.support.signing import ACCESS_KEY, NOW, SECRET, signed
 from tests.support.simulated.virtual_loop import run_virtual
 from trizone.api.http.messages import HttpRequest
 from trizone.cluster.monitoring import request_feed
-from trizone.cluster.requests.deadlines import ClientDeadlines
 from trizone.cluster.runtime.step_runner import PAUSE_ITERATIONS, TURN_MAX_S, TURN_MIN_S, StepRunner
 from trizone.cluster.security.credentials import Credentials, KnownKey
 from trizone.dynamo.access.user import AccessKey, User
@@ -67,7 +66,6 @@ class _CpuClock(ManualClock):
 
 def _gateway(**parts):
     nodes = NoNodes(empty=True)
-    nodes.clients = ClientDeadlines()
     return gateway_of(catalog=Unchangeable(), executor=nodes, **parts)
 
 
