@@ -100,7 +100,6 @@ from trizone.storagenode.replicas.thrifty import ThriftySending
 from trizone.storagenode.seams import Seams
 from trizone.storagenode.serving.dispatch import Dispatcher
 from trizone.storagenode.serving.eventual_reads import EventualReads
-from trizone.storagenode.serving.missed_schemas import MissedSchemas
 from trizone.storagenode.serving.reads import ReadHandler
 from trizone.storagenode.serving.stream_waits import StreamWaits
 from trizone.storagenode.serving.vector_searches import VectorSearches
@@ -540,9 +539,7 @@ class StorageNode:
         )
         lazy, expects = self.registry if self._seams.lazy_partitions else None, self.splits.participants.expects
         stale_items = self.upkeep.stale_items
-        dispatcher = Dispatcher(
-            replicas.get, expects, reads, writes, stale_items, MissedSchemas(parts), space, clock, self.load, lazy
-        )
+        dispatcher = Dispatcher(replicas.get, expects, reads, writes, stale_items, space, clock, self.load, lazy)
         self._endpoints: Endpoints = Endpoints(
             parts,
             self.reports,

@@ -7,6 +7,7 @@ That needs the leader's last entries, so the leaders of a node with failing link
 
 from __future__ import annotations
 
+from collections.abc import Container
 from functools import partial
 from itertools import islice
 from typing import Final
@@ -32,10 +33,11 @@ class Evacuation:
         self._pressure = pressure
         self._clock = parts.clock
 
-    def step(self, *, for_space: bool) -> bool:
+    def step(self, *, for_space: bool, to_nodes: Container[int] | None = None) -> bool:
         """Start hand-overs until `ELECTIONS_AT_ONCE` are under way, and return whether any is.
 
-        `for_space` says that this node is short of disk space, and so refuses writes.
+        `for_space` says that this node is short of disk space, and so refuses writes. With `to_nodes`, only successors
+        on those nodes count.
         """
         # `leads` has an entry for each linked peer. If all of them are short of space, none can take over.
         if len(self._peers.short_nodes) == len(self._peers.leads):
@@ -46,7 +48,8 @@ class Evacuation:
             replica = hosted.replica
             if moving >= ELECTIONS_AT_ONCE or replica.handing_over:
                 continue
-            if ready := self._ready_successors(hosted, for_space=for_space):
+            ready = self._ready_successors(hosted, for_space=for_space)
+            if ready := [voter for voter in ready if to_nodes is None or hosted.node_of(voter) in to_nodes]:
                 self._hand_overs.to(hosted, ready[hosted.partition_id % len(ready)])  # spreads the partitions
                 moving += 1
             elif not hosted.locked:  # a locked replica lacks its encryption keys

@@ -84,12 +84,17 @@ class ImpairmentMonitor:
             # Publish if something is wrong, or if the last report is not empty and may have to be withdrawn.
             if self._vitals.report.ByteSize() or space.short or self._judge.reason or self._judge.symptom:
                 self._publish(now)
-            for_space = space.short and now - space.short_since >= grace_s
-            if self._is_sick() and self._judge.reason is Impairment.FAILING_LINKS:
-                is_moving = self._evacuation.step_down()
-            else:
-                is_moving = (for_space or self._is_sick()) and self._evacuation.step(for_space=for_space)
+            is_moving = self._move_leaders(for_space=space.short and now - space.short_since >= grace_s)
             await asyncio.sleep(HAND_OVER_INTERVAL_S if is_moving else CHECK_INTERVAL_S)
+
+    def _move_leaders(self, *, for_space: bool) -> bool:
+        """Move some leaders away if there is a reason to, and return whether any is moving."""
+        if self._is_sick() and self._judge.reason is Impairment.FAILING_LINKS:
+            return self._evacuation.step_down()
+        if for_space or self._is_sick():
+            return self._evacuation.step(for_space=for_space)
+        ahead = self._vitals.catalogs.ahead
+        return bool(ahead) and self._evacuation.step(for_space=False, to_nodes=ahead)
 
     def _is_sick(self) -> bool:
         """Return whether leaders should leave.
@@ -106,6 +111,7 @@ class ImpairmentMonitor:
         found = self._meter.read(now, self.link_survey.best_transfer_s() or 0.0)
         self.signs = found.measured
         self._vitals.age()  # forgets the vitals of peers that have fallen silent
+        self._vitals.catalogs.compare(self._topology().at, now, self._settings.timer_scale)
         self._vitals.has_clients = self._level.current() >= LoadLevel.LIGHT
         peers = self._peers_in_other_zones()
         self._judge.examine(found, peers, now)

@@ -82,13 +82,18 @@ class HandOvers:
             hosted.perform(hosted.replica.elections.hand_over(to, self._clock.boottime()))
 
     def preferred(self, partition: int) -> int:
-        """Return the id of the catalog's preferred leader, or 0 if there is none or its node is unfit."""
+        """Return the id of the catalog's preferred leader, or 0 if there is none or its node is unfit.
+
+        A node whose catalog stands still is unfit for this too.
+        """
         found = self._topology().partition(partition)
         if found is None:
             return 0
-        may_be_unfit = self._peers.short_nodes or self._peers.vitals.of_peers  # usually empty: skip the look-up
+        behind = self._peers.vitals.catalogs.behind
+        may_be_unfit = behind or self._peers.short_nodes or self._peers.vitals.of_peers  # usually none: no look-up
         place = found.replica(found.preferred_leader) if may_be_unfit else None
-        return 0 if place is not None and self._is_unfit(place.node) else found.preferred_leader
+        is_unfit = place is not None and (place.node in behind or self._is_unfit(place.node))
+        return 0 if is_unfit else found.preferred_leader
 
     def _is_unfit(self, node: int) -> bool:
         """Return whether a node is impaired, or could not get the last entries or record its vote in time."""

@@ -479,6 +479,7 @@ class PeerLink:
         if frame.HasField("beat_reply"):
             self.unanswered_since = None
             self._vitals.hear(frame)
+            self._vitals.catalogs.hear(self.node, frame.beat_reply.catalog_epoch, frame.beat_reply.catalog_version)
             reply = BeatReply(frame.beat_reply.sequence, frame.beat_reply.unfollowed, frame.beat_reply.lease)
             now = self.now()
             if unfollowed := self.beats.answered(reply, now):

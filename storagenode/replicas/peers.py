@@ -197,6 +197,7 @@ class Peers:
     def _disconnect(self, node: int) -> None:
         self.links.pop(node, None)
         self.short_nodes.discard(node)
+        self.vitals.catalogs.forget(node)
         if (task := self._link_tasks.pop(node, None)) is not None:
             task.cancel()
 
@@ -397,6 +398,7 @@ class Peers:
         reply.beat_reply.unfollowed = received.reply.unfollowed
         reply.beat_reply.lease = received.reply.lease
         reply.beat_reply.has_spare_cpu = self.vitals.has_spare_cpu
+        reply.beat_reply.catalog_epoch, reply.beat_reply.catalog_version = self.vitals.catalogs.own
         if self.vitals.has_clients:
             reply.has_clients = True
         if self.vitals.own is not None:

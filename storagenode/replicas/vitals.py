@@ -10,6 +10,7 @@ from __future__ import annotations
 from typing import Final
 
 from trizone.cluster.wire import node_pb2, replication_pb2
+from trizone.storagenode.replicas.catalog_lag import CatalogLag
 
 EXAMINATIONS_KEPT: Final = 6
 """A peer's vitals expire after so many of this node's examinations. Unlike seconds, those stop while it stalls."""
@@ -32,6 +33,7 @@ class NodeVitals:
         self.has_spare_cpu = False
         """Whether this node is well, and could handle the same writes in more messages."""
         self._clients_kept = 0  # the examinations until `peers_have_clients` turns False
+        self.catalogs = CatalogLag()
 
     def hear(self, frame: replication_pb2.PeerFrame) -> None:
         """Keep the vitals in a beat or its reply. If it has none, the sender is well."""

@@ -3,11 +3,14 @@
 import asyncio
 from collections import Counter
 from contextlib import contextmanager
+from functools import partial
 from unittest.mock import patch
 
 import orjson
 import pytest
+from msgspec.structs import replace
 
+from tests.simulation.faults.sickness import busiest
 from tests.simulation.gets import shop as signed
 from tests.simulation.sick.stories import TABLE, definition, run
 from tests.support.mutants.patches import edited, replaced
@@ -17,6 +20,7 @@ from tests.support.tiers import tiered
 from tests.support.waiting import until
 from trizone.router.core import catalog_proof
 from trizone.router.core.catalog_proof import NODE_CALLS_PER_SECOND, CatalogProof
+from trizone.storagenode.replicas.catalog_lag import CatalogLag
 
 ARN = "arn:aws:dynamodb:us-east-1:000000000000:table/"
 KEY = {"id": {"S": "a"}}
@@ -149,16 +153,45 @@ def test_a_leader_that_does_not_hear_auto_admin_hands_over_when_its_table_s_defi
     async def story(ward):
         await asyncio.sleep(15)  # the leaders spread
         ward.cluster.network.cut("node-a", "auto-admin")
-        elections = ward.elections()
-        await ward.write_for(10)
-        assert (ward.node("node-a").leads, ward.elections()) == (True, elections)
         await ward.ask(ward.writer, "UpdateTable", **change)
         await ward.write_for(20)
-        catalog = ward.cluster.routers[0].router.catalog
-        table = catalog.find(TABLE)
-        new_partitions = sum(len(catalog.topology.partitions_of(each.table)) for each in table.global_indexes)
-        assert ward.elections() == elections + 1 + new_partitions
-        assert all(each.status == "ACTIVE" for each in table.global_indexes)
+        assert not ward.node("node-a").leads
+        assert all(
+            each.status == "ACTIVE" for each in ward.cluster.routers[0].router.catalog.find(TABLE).global_indexes
+        )
+
+    run(story)
+
+
+@pytest.mark.parametrize("leaders", tiered(extended=["gathered"], slow=["spread"]))
+def test_an_idle_table_gets_its_index_although_a_leader_does_not_hear_auto_admin(leaders):
+    async def story(ward):
+        admin, catalog = ward.cluster.auto_admin, ward.cluster.routers[0].router.catalog
+        admin._settings = replace(admin._settings, leaders=leaders)
+        await admin.crash()
+        admin.start()
+        await asyncio.sleep(15)  # the leaders go to their preferred nodes
+        deaf = busiest(ward.cluster.nodes)
+        ward.cluster.network.cut(deaf.name, "auto-admin")
+        await ward.ask(ward.writer, "UpdateTable", **INDEX)
+
+        def statuses():
+            return [each.status for each in catalog.find(TABLE).global_indexes]
+
+        assert await until(lambda: statuses() == ["ACTIVE"], 15, step=0.5), "the index waits for that leader"
+        assert not await until(lambda: deaf.leads, 20), "its leaders have returned"
+
+    run(story)
+
+
+@pytest.mark.slow
+def test_no_leader_moves_while_auto_admin_reaches_nobody():
+    async def story(ward):
+        await asyncio.sleep(15)
+        elections = ward.elections()
+        await ward.cluster.auto_admin.crash()
+        await ward.write_for(20)
+        assert ward.elections() == elections
 
     run(story)
 
@@ -254,6 +287,18 @@ MUTANTS.add(
     test_one_zone_and_a_part_of_another_prove_no_absence_but_bring_a_new_table,
     "ServiceUnavailable",
     edited(catalog_proof, "_whole_zones", "sum(all(", "sum(any("),
+)
+MUTANTS.add(
+    "a leader keeps its old catalog",
+    partial(test_an_idle_table_gets_its_index_although_a_leader_does_not_hear_auto_admin, "gathered"),
+    "waits for that leader",
+    replaced(CatalogLag, "hear", lambda *_: None),
+)
+MUTANTS.add(
+    "leaders return to an old catalog",
+    partial(test_an_idle_table_gets_its_index_although_a_leader_does_not_hear_auto_admin, "gathered"),
+    "have returned",
+    edited(CatalogLag, "compare", "lasting - self.ahead", "set()"),
 )
 
 

@@ -280,16 +280,20 @@ class Beat(_message.Message):
     def __init__(self, sequence: _Optional[int] = ..., enrolled: _Optional[bytes] = ..., commits: _Optional[bytes] = ...) -> None: ...
 
 class BeatReply(_message.Message):
-    __slots__ = ("sequence", "unfollowed", "has_spare_cpu", "lease")
+    __slots__ = ("sequence", "unfollowed", "has_spare_cpu", "lease", "catalog_epoch", "catalog_version")
     SEQUENCE_FIELD_NUMBER: _ClassVar[int]
     UNFOLLOWED_FIELD_NUMBER: _ClassVar[int]
     HAS_SPARE_CPU_FIELD_NUMBER: _ClassVar[int]
     LEASE_FIELD_NUMBER: _ClassVar[int]
+    CATALOG_EPOCH_FIELD_NUMBER: _ClassVar[int]
+    CATALOG_VERSION_FIELD_NUMBER: _ClassVar[int]
     sequence: int
     unfollowed: bytes
     has_spare_cpu: bool
     lease: float
-    def __init__(self, sequence: _Optional[int] = ..., unfollowed: _Optional[bytes] = ..., has_spare_cpu: bool = ..., lease: _Optional[float] = ...) -> None: ...
+    catalog_epoch: int
+    catalog_version: int
+    def __init__(self, sequence: _Optional[int] = ..., unfollowed: _Optional[bytes] = ..., has_spare_cpu: bool = ..., lease: _Optional[float] = ..., catalog_epoch: _Optional[int] = ..., catalog_version: _Optional[int] = ...) -> None: ...
 
 class SplitRequest(_message.Message):
     __slots__ = ("cluster_id", "to_node", "partition", "replica", "low", "high", "cut", "left", "right", "left_replica", "right_replica")

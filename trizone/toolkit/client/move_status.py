@@ -98,7 +98,8 @@ def stall_warnings(members: Iterable[admin_pb2.StatusReply], names: Mapping[int,
             what = f"made no progress, so auto-admin avoids it for another {each.avoided_s:,} s"
         yield (
             f"New replicas on {names[each.node]} {what}. "
-            "Check its disk, and the firewall and the MTU between it and the other nodes. A restart ends the wait."
+            "If it runs, check its disk, and the firewall and the MTU between it and the other nodes. "
+            "A restart ends the wait."
         )
 
 
