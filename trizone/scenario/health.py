@@ -23,9 +23,13 @@ _REPAIRS: dict[str, str] = {
 
 
 def health_problem(status: Status) -> str:
-    """Return the worst finding that says that the cluster is not whole, or "" if it has none."""
+    """Return the worst finding that says that the cluster is not whole, or "" if it has none.
+
+    A missing node comes first, because it explains the states of the tables.
+    """
     broken = {each.node for each in status.problems}
-    found = (each for each in causes_of(status) if each.severity != "warning" or each.subject in broken)
+    found = [each for each in causes_of(status) if each.severity != "warning" or each.subject in broken]
+    found.sort(key=lambda each: each.subject not in status.absent_nodes)
     # A run reads the status through a router, which may not have reached a new leader of auto-admin yet.
     return next((each.text.rstrip(".") for each in found if each.subject != ROUTERS), "")
 

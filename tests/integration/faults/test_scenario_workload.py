@@ -196,7 +196,7 @@ def test_what_the_cluster_cannot_do_is_refused_before_the_run(run, client, text,
 def test_a_degraded_cluster_is_refused(run, faults, monkeypatch):
     monkeypatch.setattr(experiment, "SETTLING_TIMEOUT_S", 0)
     with faults.kill("us-east-1c-1"):
-        assert "degraded: us-east-1c-1 does not answer" in run("seconds = 1").stderr
+        assert "degraded: Node us-east-1c-1 does not answer" in run("seconds = 1").stderr
 
 
 def test_another_fault_for_all_tables_is_not_blamed_on_the_product(run, faults):

@@ -239,11 +239,14 @@ def test_a_bulk_put_keeps_its_rate_limit_and_can_be_cancelled(monkeypatch):
     run(story)
 
 
-def test_only_auto_admin_can_say_that_a_job_does_not_exist():
+def test_only_auto_admin_or_two_zones_can_say_that_a_job_does_not_exist():
     async def story(world):
         body = {"ExportArn": "arn:aws:dynamodb:us-east-1:000000000000:table/songs/export/1"}
         assert await world.call("DescribeExport", **body) == "ExportNotFoundException"
         await world.cluster.auto_admin.crash()
+        assert await world.call("DescribeExport", **body) == "ExportNotFoundException"
+        for node in world.cluster.nodes[1:]:
+            await node.crash()
         assert await world.client.call("DescribeExport", body) is None
 
     run(story)
