@@ -62,6 +62,7 @@ class ImpairmentMonitor:
         self._pages = parts.pages
         self._peers = parts.peers
         self._vitals = parts.peers.vitals
+        self._hand_overs = parts.hand_overs
         self._report_soon = report_soon
         self._level = parts.level
         self._meter = meter
@@ -93,7 +94,7 @@ class ImpairmentMonitor:
             return self._evacuation.step_down()
         if for_space or self._is_sick():
             return self._evacuation.step(for_space=for_space)
-        ahead = self._vitals.catalogs.ahead
+        ahead = {node for node in self._vitals.catalogs.ahead if not self._hand_overs.is_unfit(node)}
         return bool(ahead) and self._evacuation.step(for_space=False, to_nodes=ahead)
 
     def _is_sick(self) -> bool:

@@ -38,6 +38,8 @@ class CatalogLag:
         """Keep a peer's position. Older releases send none, which reads as version 0."""
         if version:
             self._of_peers[node] = epoch, version
+        else:
+            self.forget(node)  # it may have been downgraded
 
     def forget(self, node: int) -> None:
         """Stop comparing with this peer."""

@@ -49,7 +49,7 @@ class HandOvers:
             key=lambda other: (
                 self._peers.lacks_state(hosted, other),
                 hosted.node_of(other) in self._peers.short_nodes,
-                self._is_unfit(hosted.node_of(other)),
+                self.is_unfit(hosted.node_of(other)),
                 -heard[other],
             )
         )
@@ -82,22 +82,18 @@ class HandOvers:
             hosted.perform(hosted.replica.elections.hand_over(to, self._clock.boottime()))
 
     def preferred(self, partition: int) -> int:
-        """Return the id of the catalog's preferred leader, or 0 if there is none or its node is unfit.
-
-        A node whose catalog stands still is unfit for this too.
-        """
+        """Return the id of the catalog's preferred leader, or 0 if there is none or its node is unfit."""
         found = self._topology().partition(partition)
         if found is None:
             return 0
         behind = self._peers.vitals.catalogs.behind
         may_be_unfit = behind or self._peers.short_nodes or self._peers.vitals.of_peers  # usually none: no look-up
         place = found.replica(found.preferred_leader) if may_be_unfit else None
-        is_unfit = place is not None and (place.node in behind or self._is_unfit(place.node))
-        return 0 if is_unfit else found.preferred_leader
+        return 0 if place is not None and self.is_unfit(place.node) else found.preferred_leader
 
-    def _is_unfit(self, node: int) -> bool:
-        """Return whether a node is impaired, or could not get the last entries or record its vote in time."""
+    def is_unfit(self, node: int) -> bool:
+        """Return whether a node is impaired, has an old catalog, or would get the last entries or vote too late."""
         link = self._peers.link(node)
-        if link is not None and link.is_slow:
+        if (link is not None and link.is_slow) or node in self._peers.vitals.catalogs.behind:
             return True
         return self._peers.is_impaired(node) or self._peers.vitals.disk_s(node) > self._timing.flush_hang

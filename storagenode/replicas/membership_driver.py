@@ -105,6 +105,7 @@ class MembershipDriver:
                 lambda peer: now - self._peers.last_heard(hosted.node_of(peer)) < self._response_timeout_s,
                 partial(self._lacks_state, hosted),
                 lambda peer: self._peers.is_impaired(hosted.node_of(peer)),
+                lambda peer: hosted.node_of(peer) in self._peers.vitals.catalogs.behind,
             ),
         )
         if step is None:

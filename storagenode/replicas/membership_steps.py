@@ -35,6 +35,7 @@ class CatchUpStatus:
     answers: Callable[[int], bool]
     lacks_state: Callable[[int], bool] = lambda _: False
     is_impaired: Callable[[int], bool] = lambda _: False
+    has_old_catalog: Callable[[int], bool] = lambda _: False
 
     def is_ready(self, replica: int) -> bool:
         """Whether a replica has nearly caught up and is responsive."""
@@ -92,7 +93,8 @@ def _towards(voters: tuple[int, ...], membership: Membership, progress: CatchUpS
     """Return the next step toward these voters. A leader that is not among them first hands over, if it can."""
     if progress.leader not in voters:
         ready = [replica for replica in membership.full_voters if replica in voters and progress.is_ready(replica)]
-        if successors := list(filter(progress.can_serve, ready)):
+        # A node with an old catalog would not know of this change, and would hand the partition back.
+        if successors := [each for each in ready if progress.can_serve(each) and not progress.has_old_catalog(each)]:
             healthy = [replica for replica in successors if not progress.is_impaired(replica)]
             return TransferLeadership(max(healthy or successors, key=progress.match_of))
     return Promote(voters)

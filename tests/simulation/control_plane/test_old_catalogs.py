@@ -12,12 +12,14 @@ from msgspec.structs import replace
 
 from tests.simulation.faults.sickness import busiest
 from tests.simulation.gets import shop as signed
+from tests.simulation.identity.world import operator_of
 from tests.simulation.sick.stories import TABLE, definition, run
 from tests.support.mutants.patches import edited, replaced
 from tests.support.mutants.registry import Mutants
 from tests.support.mutants.suites import MutantTests
 from tests.support.tiers import tiered
 from tests.support.waiting import until
+from trizone.cluster.clients.commands import ManageNodes
 from trizone.router.core import catalog_proof
 from trizone.router.core.catalog_proof import NODE_CALLS_PER_SECOND, CatalogProof
 from trizone.storagenode.replicas.catalog_lag import CatalogLag
@@ -182,6 +184,73 @@ def test_an_idle_table_gets_its_index_although_a_leader_does_not_hear_auto_admin
         assert not await until(lambda: deaf.leads, 20), "its leaders have returned"
 
     run(story)
+
+
+async def deafen(ward, change):
+    """Let the leaders spread, and have node-a miss this change of the table."""
+    await asyncio.sleep(15)
+    ward.cluster.network.cut("auto-admin", "node-a", both_ways=False)
+    await ward.ask(ward.writer, "UpdateTable", **change)
+
+
+@pytest.mark.slow
+def test_a_drained_node_does_not_trade_its_leaders_with_a_node_that_has_an_old_catalog():
+    async def story(ward):
+        await deafen(ward, STREAM)
+        await ward.write_for(6)
+        assert not ward.node("node-a").leads
+        elections, zone = ward.elections(), ward.node("node-c").zone
+        drained = busiest([each for each in ward.cluster.nodes if each.zone == zone])
+        await operator_of(ward.cluster).run(ManageNodes("drain", drained.name))
+        assert await until(lambda: not drained.hosted_all(), 30), ward.elections() - elections
+        assert ward.elections() - elections <= 6
+
+    run(story, partitions=6, zones=(1, 1, 2))
+
+
+@pytest.mark.slow
+def test_a_stopping_node_gives_no_leader_to_a_node_that_has_an_old_catalog():
+    async def story(ward):
+        await deafen(ward, STREAM)
+        await ward.write_for(6)
+        won = ward.node("node-a").node.elections_won
+        ward.node("node-b").stop_cleanly()
+        await ward.write_for(3)
+        assert ward.node("node-a").node.elections_won == won
+
+    run(story, partitions=6)
+
+
+@pytest.mark.slow
+def test_a_leader_with_an_old_catalog_is_not_handed_over_a_faulty_link():
+    async def story(ward):
+        async def slowest_put_s(count):
+            now, slowest_s = asyncio.get_running_loop().time, 0.0
+            for number in range(count):
+                began = now()
+                await ward.ask(ward.writer, "PutItem", Item={"id": {"S": str(number)}, "text": {"S": "x" * 5000}})
+                slowest_s = max(slowest_s, now() - began)
+                await asyncio.sleep(0.2)
+            return slowest_s
+
+        await asyncio.sleep(15)
+        ward.cluster.network.weather.small_only.add(("node-a", "node-c"))
+        await slowest_put_s(50)  # the node finds the fault
+        deafening = asyncio.create_task(deafen(ward, {"DeletionProtectionEnabled": True}))
+        assert await slowest_put_s(125) < 0.3
+        await deafening
+        assert not ward.node("node-a").leads
+
+    run(story, partitions=6)
+
+
+def test_a_peer_that_was_downgraded_does_not_count_as_behind():
+    catalogs = CatalogLag()
+    catalogs.hear(2, 1, 7)
+    catalogs.hear(2, 0, 0)
+    for now in (0.0, 10.0):
+        catalogs.compare((1, 8), now, timer_scale=1)
+    assert catalogs.behind == set()
 
 
 @pytest.mark.slow

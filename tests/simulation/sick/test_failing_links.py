@@ -262,7 +262,7 @@ MUTANTS.add(
     "hand-overs on any link",
     test_no_leader_is_handed_over_a_narrow_link,
     "it has tried to hand over",
-    edited(HandOvers, "_is_unfit", "link.is_slow", "False"),
+    edited(HandOvers, "is_unfit", "link.is_slow", "False"),
 )
 MUTANTS.add(
     "routers trust any link that answers",
