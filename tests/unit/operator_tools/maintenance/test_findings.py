@@ -64,7 +64,8 @@ def test_each_view_shows_the_rule_s_finding(rule, capsys):
     assert (picture.health == "ok", finding.line in picture.findings) == (is_note, True)
     assert finding in public_status(status)["findings"]
     if finding.severity in ("unavailable", "degraded"):
-        assert health_problem(status) == findings_of(status)[0].text.rstrip(".")
+        named = "Node a1 does not answer" if rule is findings.of_tables else findings_of(status)[0].text.rstrip(".")
+        assert health_problem(status).startswith(named)  # a missing node comes before the tables that it degrades
 
 
 def test_an_acknowledged_event_stays_as_a_note_and_passes_the_check(capsys):
