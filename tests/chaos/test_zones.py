@@ -14,9 +14,9 @@ from tests.chaos.harness.load import create_table
 from tests.chaos.harness.report import Report
 from tests.chaos.harness.trial import Trial
 from tests.chaos.harness.zoned_cluster import REGION, ZonedCluster, zone_of, zoned_cluster
+from tests.support.launching import status_of
 from tests.support.waiting import eventually_async
 from trizone.cluster.ids import zones_of
-from trizone.toolkit.client import connect
 
 SEED = 20_265
 CUT_S = 3.0
@@ -109,9 +109,10 @@ async def test_a_node_with_a_wrong_mtu_is_named_and_gives_up_its_leaders(tmp_pat
 
             async def is_spared() -> bool:
                 await client.send_once("PutItem", {"TableName": "large", "Item": large_item()})
-                status = await asyncio.to_thread(connect(cluster.data).status)
-                named = [(each.node, each.reason) for each in status.impaired]
-                leaders = {each.leader for each in status.partitions}
+                # Another process asks, because gRPC's threads in this one would stay in the hub's namespace for good.
+                status = await asyncio.to_thread(status_of, cluster.data)
+                named = [(each["node"], each["reason"]) for each in status.get("impaired", ())]
+                leaders = {each["leader"] for each in status["partitions"]}
                 return named == [(node, "failing-links")] and leaders.isdisjoint({node, None})
 
             cluster.zones.lose_large(zone_of(node), PACKET_BYTES_MAX, *others(zone_of(node)))
