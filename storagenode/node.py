@@ -115,6 +115,7 @@ from trizone.storagenode.state.locked import committed_seal
 from trizone.storagenode.state.stale_reads import StaleReads
 from trizone.storagenode.storage import stop_files
 from trizone.storagenode.storage.catalog_copy import load_catalog
+from trizone.storagenode.storage.large_stores import LargeStores
 from trizone.storagenode.storage.paging.fetcher import PageFetcher
 from trizone.storagenode.storage.snapshot_folder import SnapshotFolder
 from trizone.storagenode.upkeep.encrypting import Encrypting
@@ -142,6 +143,7 @@ class StorageNode:
             election_max=settings.election_timeout_max,
         ).scaled(settings.timer_scale)
         self._seams = seams
+        seams.stores.large = LargeStores(settings.large_store_bytes)
         self._server: Server | None = None
         self.tasks = Tasks()
         self.errors = NodeErrors(self.tasks, seams.on_error, has_key_service=seams.ring is not None)

@@ -193,6 +193,8 @@ class LiveCopies:
                 staged = await self._executor.run(stage)
                 if not hosted.allows(StorePurpose.COPY) or (hosted.store.encrypted and not encrypts):
                     raise SourceReplaced("the replica's state was replaced")
+                for each in staged:
+                    each.store.is_large = hosted.store.is_large
                 for each in staged if encrypts else ():
                     each.store.keys = hosted.store.keys
                     each.store.write(WriteBatch(encrypts=True))

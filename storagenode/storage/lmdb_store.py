@@ -14,7 +14,7 @@ from __future__ import annotations
 
 import threading
 from collections.abc import Callable, Generator, Iterator
-from contextlib import closing
+from contextlib import closing, suppress
 from functools import partial
 from itertools import chain, islice
 from typing import TypeVar
@@ -38,6 +38,7 @@ from trizone.storagenode.storage.integrity.verified_reads import (
     rows_between,
     rows_from,
 )
+from trizone.storagenode.storage.large_stores import LargeStores
 from trizone.storagenode.storage.lmdb_copy import LmdbCopy
 from trizone.storagenode.storage.lmdb_environment import Environment
 from trizone.storagenode.storage.map_size import FIRST_MAP_BYTES
@@ -53,7 +54,7 @@ from trizone.storagenode.storage.row_sums import (
     row_hash,
     verify_row,
 )
-from trizone.storagenode.storage.store import Applied, OperationIdRow, Space, StoreBroken, WriteBatch
+from trizone.storagenode.storage.store import Applied, OperationIdRow, Space, StoreBroken, StoreError, WriteBatch
 
 T = TypeVar("T")
 
@@ -77,6 +78,7 @@ class LmdbStore:
         later_on: Disk | None = None,
         syncs: bool = True,
         disk: Disk | None = None,
+        large: LargeStores = LargeStores(),  # noqa: B008
     ) -> None:
         """Open the store at `path`, or create it in an existing folder.
 
@@ -86,6 +88,7 @@ class LmdbStore:
         - `later_on`: the store begins empty and in memory, and creates its folder on this disk when it has to.
         - `syncs`: if False, `sync` does nothing, and there are no checkpoints.
         - `disk`: the store is a replica's own, and has checkpoints on this disk.
+        - `large`: the rule by which it is large.
 
         Raises StoreBroken if it is damaged or another replica's, and StoreUnknown if a newer version of Trizone wrote
         it.
@@ -97,6 +100,7 @@ class LmdbStore:
         )
         self.pages = self._environment.pages
         self._syncs = syncs
+        self._large, self._is_large = large, False
         self._disk = (disk or later_on) if syncs else None
         self.checkpoints: Checkpoints | None = None
         self._walk_lock = threading.Lock()  # held while a slice of a walk runs in another thread
@@ -114,6 +118,18 @@ class LmdbStore:
         except BaseException:
             self._environment.close()
             raise
+
+    @property
+    def is_large(self) -> bool:
+        """Whether the store has reached the threshold since it was opened or replaced."""
+        if not self._is_large:
+            with suppress(StoreError):  # the next read or write reports the damage
+                self._is_large = self._large.includes(self._applied, self.space().live)
+        return self._is_large
+
+    @is_large.setter
+    def is_large(self, is_large: bool) -> None:
+        self._is_large = is_large
 
     def get(self, key: bytes) -> bytes | None:
         """Return an item's stored bytes by its row key, or None."""
@@ -366,7 +382,7 @@ class LmdbStore:
         self._end_walk()
         self._environment, other._environment = other._environment, self._environment
         self._applied, self._sum, other._sum = other._applied, other._sum, self._sum
-        self.encrypted, self.pages = other.encrypted, other.pages
+        self.encrypted, self.pages, self._is_large = other.encrypted, other.pages, False
         self._on_disk().renamed(file)
         if self._disk is not None:  # the caller has revoked the checkpoint, so no `resume` is needed, which could fail
             self.checkpoints = self._on_disk().keep_checkpoints(self._disk, file.rpartition("/")[0])

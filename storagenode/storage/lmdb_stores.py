@@ -16,6 +16,7 @@ from trizone.cluster.runtime.lmdb_structure import structural_damage
 from trizone.storagenode.core.store_errors import is_out_of_space
 from trizone.storagenode.storage.begun_stores import BegunStores
 from trizone.storagenode.storage.checkpoints.record import remove_record, roll_back
+from trizone.storagenode.storage.large_stores import LargeStores
 from trizone.storagenode.storage.lmdb_restoration import RESTORED_FILE, LmdbRestoration
 from trizone.storagenode.storage.lmdb_store import LmdbStore
 from trizone.storagenode.storage.trash import Trash
@@ -28,6 +29,7 @@ class LmdbStores:
         self, disk: Disk, directory: str, trash: str, wall: Callable[[], float], *, syncs: bool = True
     ) -> None:
         """`disk` must be the real one (`LocalDisk`), since LMDB bypasses it. `wall`: the wall clock."""
+        self.large = LargeStores()
         self._disk = disk
         self._directory = directory
         self._syncs = syncs
@@ -43,7 +45,7 @@ class LmdbStores:
             self._disk.make_directory(path)
             self._disk.sync_directory(self._directory)
         allocate_lock_file(self._disk, path)
-        store = LmdbStore(path, partition, replica, syncs=self._syncs, disk=self._disk)
+        store = LmdbStore(path, partition, replica, syncs=self._syncs, disk=self._disk, large=self.large)
         try:
             self._disk.sync_directory(path)
         except BaseException:
@@ -54,7 +56,8 @@ class LmdbStores:
     def begin(self, partition: int, replica: int) -> LmdbStore:
         """An empty store in memory, for a replica that has none."""
         self._begun.add(partition, replica)
-        return LmdbStore(self._path(partition, replica), partition, replica, later_on=self._disk, syncs=self._syncs)
+        path = self._path(partition, replica)
+        return LmdbStore(path, partition, replica, later_on=self._disk, syncs=self._syncs, large=self.large)
 
     def has_begun(self, partition: int, replica: int) -> bool:
         """Whether the replica's store began in memory, in this run or an earlier one."""
@@ -151,4 +154,4 @@ class LmdbStores:
 
     def _open_file(self, path: str, partition: int, replica: int, *, copied: bool) -> LmdbStore:
         allocate_lock_file(self._disk, path, is_file=True)
-        return LmdbStore(path, partition, replica, copied=copied, is_file=True, syncs=self._syncs)
+        return LmdbStore(path, partition, replica, copied=copied, is_file=True, syncs=self._syncs, large=self.large)

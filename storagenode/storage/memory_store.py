@@ -39,6 +39,7 @@ class MemoryStore:
 
     checkpoints: Checkpoints | None = None
     pages = IN_MEMORY
+    is_large = False
 
     def __init__(self) -> None:
         self._rows: dict[bytes, bytes] = {}

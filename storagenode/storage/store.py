@@ -17,6 +17,7 @@ from typing import Final, NamedTuple, Protocol
 from trizone.storagenode.core.store_errors import ReadInterrupted, StoreBroken, StoreError, StoreFull
 from trizone.storagenode.storage.checkpoints.keeping import Checkpoints
 from trizone.storagenode.storage.encrypted_rows import ItemPage, ReplicaKeys
+from trizone.storagenode.storage.large_stores import LargeStores
 from trizone.storagenode.storage.paging.lookups import StorePages
 from trizone.storagenode.storage.row_sums import RowWalk
 from trizone.storagenode.storage.write_batch import EMPTY, SCHEMA, Applied, IndexCount, OperationIdRow, WriteBatch
@@ -185,6 +186,11 @@ class Store(StoreRows, Protocol):
     """Tells which pages of its present file are not in memory."""
     checkpoints: Checkpoints | None
     """The checkpoints of its present file; None in memory, before it is installed, and if it never syncs."""
+    is_large: bool
+    """Whether it has reached `large_store_bytes`. It then stays large until it is reopened or replaced.
+
+    Set it for an empty store that a large one is about to fill. Reading it is cheap, and raises nothing.
+    """
 
     def begin_walk(self, *, frozen: bool = False) -> RowWalk:
         """Start a sliced walk over all rows, as they are now if `frozen`. Replacing or closing the store voids it."""
@@ -257,6 +263,9 @@ class Staged(NamedTuple):
 
 class Stores(Protocol):
     """The stores of a node's replicas."""
+
+    large: LargeStores
+    """Which stores are large. The node sets it before it opens any."""
 
     def open(self, partition: int, replica: int) -> Store:
         """The store of a replica, empty if there was none. Raises StoreBroken, StoreFull, OSError."""

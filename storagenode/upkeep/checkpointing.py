@@ -13,7 +13,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Final
 
 from trizone.storagenode.core.store_errors import StoreBroken, StoreFull
@@ -51,7 +51,7 @@ class Checkpointing:
 
     def __init__(self, parts: NodeParts, schedule: Schedule) -> None:
         self._parts = parts
-        self._schedule = schedule
+        self._schedule = replace(schedule, large_bytes=parts.settings.large_store_bytes)
         self._touched = parts.replicas.watchlist(lambda _: False)  # lists the replicas with events since its last call
         self._seen: dict[int, _Seen] = parts.replicas.notes()
         self._due: dict[int, float] = parts.replicas.notes()  # by partition: pinned bytes as a share of its budget
@@ -107,7 +107,8 @@ class Checkpointing:
             self._cannot_read(hosted, error)
             return None
         age_s, idle_s = now - seen.unsaved_since, now - seen.applied_at
-        store = Unsaved(live, pinned, checkpoints.is_pinning, age_s, idle_s, checkpoints.delays_resize)
+        is_large = hosted.store.is_large
+        store = Unsaved(live, pinned, checkpoints.is_pinning, age_s, idle_s, checkpoints.delays_resize, is_large)
         action = self._schedule.decide(store, short_of_space=self._parts.space.short)
         if action is CheckpointStep.TAKE and hosted is not self._syncing:
             self._due[hosted.partition_id] = pinned / self._schedule.budget_bytes(live)

@@ -173,6 +173,12 @@ class Feature(IntEnum):
     COPY_PROGRESS = 46
     """Nodes report the progress of their copies. Auto-admin would take an older node's long copy for a stalled one."""
 
+    DEFLATED_ROWS = 47
+    """Large stores and their snapshots hold deflated items, local index entries and change rows."""
+
+    PINNED_FILES = 48
+    """A large replica's rebuild fetches its peer's store file as it is pinned, not a snapshot."""
+
 
 SUPPORTED_LEVEL = int(max(Feature))
 """The highest level that this version can read."""

@@ -47,6 +47,7 @@ LogFormat = Literal["console", "json"]
 JOIN_TOKEN_CHARACTERS_MIN = 16
 LOG_BLOCK_BYTES = 4096
 LOG_SEGMENT_BYTES_MIN = 1 << 20
+DEFAULT_LARGE_STORE_BYTES = 32 << 20
 DEFAULT_LOG_BYTES_MAX = 8 << 30
 DEFAULT_SNAPSHOT_BYTES_PER_SECOND = 64 << 20
 
@@ -170,6 +171,8 @@ class StorageNodeSettings(Settings, frozen=True, kw_only=True, forbid_unknown_fi
     snapshot_bytes_per_second: Bytes = DEFAULT_SNAPSHOT_BYTES_PER_SECOND
     """The node's [rate limit](disks.md#rebuild-speed) for copying snapshots. The default does not limit an idle node;
     any other value does."""
+    large_store_bytes: Bytes = DEFAULT_LARGE_STORE_BYTES
+    """The size from which a replica's store counts as large, and is worth frequent checkpoints."""
     rejoin_after_removal: bool = False
     """A removed node that is started again sets its data aside, and [joins as a new
     node](operations.md#bring-a-removed-node-back)."""

@@ -14,6 +14,8 @@ from dataclasses import dataclass
 from enum import Enum
 from typing import Final, NamedTuple
 
+from trizone.cluster.settings import DEFAULT_LARGE_STORE_BYTES
+
 PINNED_SHARE: Final = 32
 """A large store's budget for pinned pages is its size divided by this."""
 SLOW_DISK_BYTES: Final = 32 << 20
@@ -40,6 +42,7 @@ class Unsaved(NamedTuple):
     """Since it last applied an entry."""
     delays_resize: bool = False
     """Whether its memory map should grow, which is put off while an older state is pinned."""
+    is_large: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -51,7 +54,8 @@ class Schedule:
     """Less than the default of `log_keep_seconds`, so the log is not trimmed beyond a checkpoint."""
     pause_s: float = 2.0
     """The least time between two checkpoints of a store just below `large_bytes`. Smaller ones wait longer."""
-    large_bytes: int = 32 << 20
+    large_bytes: int = DEFAULT_LARGE_STORE_BYTES
+    """The node replaces it by its setting `large_store_bytes`."""
     budget_bytes_min: int = 256 << 10
     budget_bytes_usual: int = 4 << 20
     budget_bytes_max: int = 64 << 20
@@ -63,7 +67,6 @@ class Schedule:
 
     def decide(self, store: Unsaved, *, short_of_space: bool) -> CheckpointStep | None:
         """Return the step that is due, or None. The first rule that applies wins."""
-        is_large = store.live_bytes >= self.large_bytes
         if store.pinned_bytes > max(store.live_bytes // 2, SLOW_DISK_BYTES):
             return CheckpointStep.REVOKE
         if store.idle_s >= self.idle_s:
@@ -73,10 +76,10 @@ class Schedule:
         if short_of_space:
             return CheckpointStep.REVOKE if store.is_pinning else None
         # A large store is slow to rebuild, so it goes without a checkpoint only briefly.
-        if store.age_s >= (self.pause_s if is_large and not store.is_pinning else self.age_max_s):
+        if store.age_s >= (self.pause_s if store.is_large and not store.is_pinning else self.age_max_s):
             return CheckpointStep.TAKE
         if store.pinned_bytes <= self.budget_bytes(store.live_bytes):
             return None
         # Over budget, the checkpoint must advance or go. A store of 1/n of `large_bytes` may advance every n pauses.
-        is_worthwhile = is_large or store.age_s * store.live_bytes >= self.pause_s * self.large_bytes
+        is_worthwhile = store.is_large or store.age_s * store.live_bytes >= self.pause_s * self.large_bytes
         return CheckpointStep.TAKE if is_worthwhile else CheckpointStep.REVOKE

@@ -12,8 +12,10 @@ from trizone.storagenode.storage.integrity.verified_reads import rows_from
 from trizone.storagenode.storage.lmdb_store import LmdbStore
 from trizone.storagenode.storage.lmdb_stores import LmdbStores
 
-OFTEN = Schedule(idle_s=0.6, age_max_s=2.0, pause_s=0.4, large_bytes=40 << 10, budget_bytes_min=128 << 10)
+OFTEN = Schedule(idle_s=0.6, age_max_s=2.0, pause_s=0.4, budget_bytes_min=128 << 10)
 """Small stores and short runs meet every rule."""
+LARGE_STORE_BYTES = 40 << 10
+"""The default of `large_store_bytes`, which some stores reach during a run."""
 
 
 class WatchedStores(LmdbStores):

@@ -192,6 +192,7 @@ def test_checkpoints_are_forgotten_once_an_older_release_has_run(stores, store):
     ],
 )
 def test_what_is_due(store, short, action):
+    store = store._replace(is_large=store.live_bytes >= 32 * MIB)
     assert Schedule().decide(store, short_of_space=short) is action
 
 
