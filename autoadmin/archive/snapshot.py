@@ -3,8 +3,8 @@
 The copy is a *snapshot*, from which backups and past times are restored. table_archiver.py advances it in steps. Each
 reads from the partitions' leaders and uploads one *run*, an object of sorted rows.
 
-A damaged store may hide items. So what a leader has sent counts only once that leader has verified its store in the
-same term. Otherwise the copy goes back and reads it again.
+A damaged store may hide items. So what a leader has sent counts only once that leader has verified the same file in
+the same term. Otherwise the copy goes back and reads it again.
 """
 
 from __future__ import annotations
@@ -15,22 +15,15 @@ from typing import Final, NamedTuple
 from msgspec.structs import astuple
 
 from trizone.autoadmin.archive.context import ArchiverContext
-from trizone.autoadmin.archive.partitions import read_partition
+from trizone.autoadmin.archive.partitions import read_items
 from trizone.autoadmin.archive.writer import TableWriter
 from trizone.cluster.archive import manifest as manifests
 from trizone.cluster.archive.encoding import RunBuilder, row_count
 from trizone.cluster.archive.manifest import Run, TableSnapshot, with_snapshot
-from trizone.cluster.catalog.topology import Partition
 from trizone.cluster.key_range import ALL_KEYS
+from trizone.cluster.requests.pages import more_rounds
 from trizone.cluster.runtime.pace import JobSteps
-from trizone.cluster.wire import storage_pb2
-from trizone.dynamo.errors import unavailable
-from trizone.dynamo.keys import next_key
 
-ROUNDS_FACTOR: Final = 3
-ROUNDS_MAX: Final = 27
-"""A partition is verified once, after all its items. Each change of a leader loses the unverified ones, and multiplies
-the number of verifications by `ROUNDS_FACTOR`, so that the copy ends also where leaders keep changing."""
 VERIFY_STEP_BYTES: Final = 96 << 10
 """One full step of a verification counts as a read of this size."""
 AWAITED_STEP_S: Final = 1.0
@@ -38,10 +31,10 @@ AWAITED_STEP_S: Final = 1.0
 
 
 class _Unverified(NamedTuple):
-    """The items from `start` on, which the leader of `epoch` has sent."""
+    """The items from `start` on, which one source has sent."""
 
-    partition: int
-    epoch: int
+    source: tuple[int, int, bytes]
+    """The partition, its leader's term, and the name of its store's file, which an older node does not give."""
     start: bytes
     size: int = 0
     items: int = 0
@@ -87,15 +80,16 @@ class SnapshotCopy:
         began = clock.boottime()
         while (start < ALL_KEYS.high or unverified) and max(builder.raw_size, checked) < manifests.RUN_BYTES:
             verifies = unverified is not None and unverified.is_due
-            partition = self._partition_for(unverified.start if unverified else start)
-            request = storage_pb2.ArchiveRead(verify=True) if verifies else storage_pb2.ArchiveRead(items_from=start)
-            reply = await read_partition(self._calls, partition, request)
+            at = unverified.start if unverified and verifies else start
+            page = await read_items(self._calls, self._writer.folder.table, at, verifies=verifies)
             steps.begin()
+            reply = page.reply.statistics
             found = reply.archive
-            unverified = unverified or _Unverified(partition.id, found.epoch, start)
-            if (unverified.partition, unverified.epoch) != (partition.id, found.epoch):  # a split or a new leader
+            source = page.partition.id, found.epoch, found.source
+            unverified = unverified or _Unverified(source, start)
+            if unverified.source != source:  # a split, a new leader or another file
                 self._go_back_to(unverified.start)
-                self._rounds = min(self._rounds * ROUNDS_FACTOR, ROUNDS_MAX)
+                self._rounds = more_rounds(self._rounds)
                 return
             if found.verifying:  # the leader has not finished its verification
                 cost = self._share.step_size(VERIFY_STEP_BYTES)
@@ -110,12 +104,13 @@ class SnapshotCopy:
                     await steps.rest()
                     await self._pace(len(found.rows), busy=found.busy)
                     steps.begin()
-                start = next_key(found.last_key) if found.more else partition.high
+                start = page.rest.low if page.rest else ALL_KEYS.high
                 size = unverified.size + len(found.rows)
                 items = unverified.items + row_count(found.rows)
                 # Verify at the partition's end, or after 1 / `_rounds` of its items. That share is not taken in bytes,
                 # because the rows of small items add up to many times the partition's reported size.
-                is_due = not found.more or (size >= manifests.RUN_BYTES and items > reply.items / self._rounds)
+                has_full_round = size >= manifests.RUN_BYTES and items > reply.items / self._rounds
+                is_due = has_full_round or start >= page.partition.high
                 unverified = unverified._replace(size=size, items=items, is_due=is_due)
             if clock.boottime() - began >= AWAITED_STEP_S and is_awaited():
                 break
@@ -124,12 +119,6 @@ class SnapshotCopy:
             self._starts.append(self._position)
         self._position = start
         self._unverified = unverified
-
-    def _partition_for(self, key: bytes) -> Partition:
-        try:
-            return self._calls.topology.partition_for(self._writer.folder.table, key)
-        except LookupError:
-            raise unavailable("The table was deleted") from None
 
     def _go_back_to(self, key: bytes) -> None:
         """Forget the runs with items from this key on. The sweep deletes their objects."""

@@ -1,76 +1,91 @@
 """Reads a live table in the order of its row keys, which does not depend on how it is partitioned.
 
 An export uses this when it does not read from the archive. A damaged disk must not cause an export that silently lacks
-items, so each node verifies its store before it serves a scan with a new id, and again at the partition's end.
-`JobSteps` and `context.share` limit the time that the job takes from the router's clients.
+items, so pages count only once their *source*, one leader's store in one term, has been verified after them. Otherwise
+the export's writer goes back, and reads again. `JobSteps` and `context.share` limit the time that the job takes from
+the router's clients.
 """
 
 from __future__ import annotations
 
-import asyncio
 from collections.abc import AsyncIterator
+from functools import partial
 from typing import Final
 
 import msgspec
 
-from trizone.cluster.catalog.topology import Partition
-from trizone.cluster.failures import error_of
 from trizone.cluster.ids import random_id
-from trizone.cluster.key_range import ALL_KEYS
-from trizone.cluster.requests.call import Call, StalePlanError
+from trizone.cluster.key_range import ALL_KEYS, KeyRange
+from trizone.cluster.requests.pages import RangePage, more_rounds, pages, read_page
 from trizone.cluster.runtime.pace import JobSteps
 from trizone.cluster.wire import storage_pb2
-from trizone.dynamo.keys import next_key
-from trizone.formats.export_lines import RecordPage
-from trizone.router.jobs.run import JobContext, JobFailedError
+from trizone.formats.export_lines import RecordPage, RecordsLostError
+from trizone.router.jobs.run import JobContext
 
 PAGE_BYTES: Final = 512 << 10
 PAGE_ROWS: Final = 2_000
-PAUSE_S: Final = 0.05
 
 _items = msgspec.json.Decoder(list[msgspec.Raw])
 
 
-async def scan_table(
-    context: JobContext, table_id: int, selection: storage_pb2.Query, position: bytes = b""
-) -> AsyncIterator[RecordPage]:
-    """The items from `position` on, read consistently. `selection` may have a key range, a filter and a projection."""
-    start, end = position or selection.start or ALL_KEYS.low, selection.end or ALL_KEYS.high
-    scan, steps = random_id(context.random), JobSteps(context.share)
-    while start < end:
-        context.table(table_id)  # raises if it was deleted
-        partition = context.executor.topology.partition_for(table_id, start)
-        query = storage_pb2.Query(consistent=True, unmetered=True, scan=scan)
-        query.limit, query.max_bytes = context.share.step_size(PAGE_ROWS), context.share.step_size(PAGE_BYTES)
-        query.MergeFrom(selection)
-        query.start, query.end = start, min(end, partition.high)
-        try:
-            page = await _read(context, partition, query)
-            # The partition has no more rows, so ask for the second verification.
-            if not page.last_key:
-                query.is_recheck, query.limit = True, 1
-                await _read(context, partition, query)
-        # The table or its partitions have changed: look them up again.
-        except StalePlanError:
-            await asyncio.sleep(PAUSE_S)
-            continue
-        await steps.resume()
-        start = next_key(page.last_key) if page.last_key else query.end
-        items = list(map(bytes, _items.decode(b"[%b]" % page.items)))
-        yield RecordPage(items, page.size, start, fraction_at(start))
-        steps.end()
+class TableScan:
+    """Reads one export's items consistently. `selection` may have a key range, a filter and a projection."""
+
+    def __init__(self, context: JobContext, table_id: int, selection: storage_pb2.Query) -> None:
+        self._context = context
+        self._table = partial(context.table, table_id)  # raises if it was deleted
+        self._selection = selection
+        self._rounds = 0  # about how many verifications each partition gets
+        self._scan = 0  # the id under which the nodes know the unverified pages
+
+    async def items(self, position: bytes) -> AsyncIterator[RecordPage]:
+        """Yield the items from `position` on. Raises RecordsLostError, after which the caller may call it again."""
+        context, selection = self._context, self._selection
+        keys = KeyRange(position or selection.start or ALL_KEYS.low, selection.end or ALL_KEYS.high)
+        self._rounds = more_rounds(self._rounds) if self._rounds else 1
+        self._scan, unverified, steps = random_id(context.random), 0, JobSteps(context.share)
+        async for page in pages(context.executor, self._table, keys, self._query):
+            found, resume_at = page.reply.query, page.rest.low if page.rest else keys.high
+            if found.verifying:  # an older node's check before its first page
+                continue
+            unverified += found.scanned_count
+            has_full_round = self._rounds > 1 and 0 < found.stored_items < unverified * self._rounds
+            if verifies := has_full_round or resume_at >= min(page.partition.high, keys.high):
+                await self._verify(page)
+                self._scan, unverified = random_id(context.random), 0  # an older node rechecks each id only once
+            await steps.resume()
+            items = list(map(bytes, _items.decode(b"[%b]" % found.items)))
+            yield RecordPage(items, found.size, resume_at, fraction_at(resume_at), _source_of(page), verifies)
+            steps.end()
+
+    def _query(self, keys: KeyRange) -> storage_pb2.Query:
+        share = self._context.share
+        query = storage_pb2.Query(consistent=True, unmetered=True, scan=self._scan, rereads=True)
+        query.limit, query.max_bytes = share.step_size(PAGE_ROWS), share.step_size(PAGE_BYTES)
+        query.MergeFrom(self._selection)
+        query.start, query.end = keys.low, keys.high
+        return query
+
+    async def _verify(self, page: RangePage) -> None:
+        """Have the page's source verified. Raises RecordsLostError if it is damaged, or another one answers."""
+
+        def recheck(keys: KeyRange) -> storage_pb2.Query:
+            query = self._query(keys)
+            query.is_recheck, query.limit = True, 1
+            return query
+
+        keys = KeyRange(page.partition.low, page.partition.high)
+        while True:
+            answer = await read_page(self._context.executor, self._table, keys, recheck)
+            if answer.reply.query.damaged or _source_of(answer) != _source_of(page):
+                raise RecordsLostError
+            if not answer.reply.query.verifying:
+                return
 
 
-async def _read(context: JobContext, partition: Partition, query: storage_pb2.Query) -> storage_pb2.QueryReply:
-    """One page, once the leader has verified its store."""
-    while True:
-        reply = await context.executor.call(Call.to(partition, context.table(partition.table), query))
-        if reply.HasField("failure"):
-            raise error_of(reply.failure)
-        if reply.query.damaged:
-            raise JobFailedError("InternalServerError", "A disk was damaged during the export. Start it again")
-        if not reply.query.verifying:
-            return reply.query
+def _source_of(page: RangePage) -> bytes:
+    """Return the name of the page's source. An older node gives none, but verifies its store before its first page."""
+    return page.reply.query.source or b"%d" % page.partition.id
 
 
 def fraction_at(key: bytes) -> float:

@@ -16,7 +16,7 @@ from trizone.formats.export_writer import ExportState, ExportWriter, RecordSourc
 from trizone.formats.manifests import Export
 from trizone.router.backups.sources import ArchivedRecords
 from trizone.router.jobs.run import JobRun
-from trizone.router.jobs.table_scan import scan_table
+from trizone.router.jobs.table_scan import TableScan
 from trizone.router.transfers.buckets import output_bucket
 from trizone.router.transfers.transfer import Transfer, TransferCounts
 
@@ -25,11 +25,12 @@ async def run_export(run: JobRun) -> None:
     """Write the export, starting at the job's checkpoint."""
     context, transfer = run.context, run.job.details(Transfer)
 
-    async def save(state: ExportState) -> None:
+    async def save(checkpoint: ExportState) -> None:
+        state = checkpoint.ahead or checkpoint
         run.job = run.job.with_details(
             msgspec.structs.replace(transfer, counts=TransferCounts(state.items, size=state.size))
         )
-        run.advance(round(state.fraction * 1000), 1000, msgspec.json.encode(state))
+        run.advance(round(state.fraction * 1000), 1000, msgspec.json.encode(checkpoint))
         await run.save()
 
     bucket = output_bucket(context.storage, transfer.request)
@@ -45,7 +46,7 @@ def _source(run: JobRun, transfer: Transfer) -> RecordSource:
     """
     selection, export = storage_pb2.Query.FromString(transfer.selection), export_of(run.job)
     if transfer.archived is None:
-        return partial(scan_table, run.context, run.job.table, selection)
+        return TableScan(run.context, run.job.table, selection).items
     records = ArchivedRecords(run.context, transfer.archived, selection)
     return records.items if export.since is None else partial(records.changes, transfer.key_names, export.view)
 

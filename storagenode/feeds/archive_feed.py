@@ -24,6 +24,8 @@ from trizone.storagenode.feeds.feed import Consumer, Feed
 from trizone.storagenode.feeds.reader_loop import ReaderLoop
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.node_parts import NodeParts
+from trizone.storagenode.replicas.remote_copies import RemoteCopies
+from trizone.storagenode.replicas.verified_copy import source_of
 from trizone.storagenode.state.changes.archive_reads import (
     SLICE_BYTES,
     SLICE_ITEMS,
@@ -35,7 +37,7 @@ from trizone.storagenode.state.changes.readers import ARCHIVE, ARCHIVE_READER, R
 from trizone.storagenode.state.changes.slices import expect_changes, has_change
 from trizone.storagenode.state.commands.indexes import encode_read
 from trizone.storagenode.storage import layout
-from trizone.storagenode.storage.integrity.verification import STEP_ROWS, Verification, expect_step
+from trizone.storagenode.storage.integrity.verification import STEP_ROWS
 from trizone.storagenode.storage.paging.lookups import RowRange
 from trizone.storagenode.storage.paging.probe import RowProbe
 
@@ -44,6 +46,8 @@ STALLED_S: Final = 30.0
 MEASURED_ROWS: Final = 1_000
 MEASURED_BYTES: Final = 1 << 20
 CHECKPOINT_S: Final = 1.0
+COPY_IDLE_S: Final = 3600.0
+"""A copy counts as abandoned after this time. It is long, because the archiver takes all its tables in turns."""
 
 _log = logging.getLogger(__name__)
 
@@ -60,14 +64,15 @@ class ArchiveFeeds:
         self._short_nodes = parts.peers.short_nodes
         self._share = parts.level.shares[NodeJob.BACKGROUND_REQUESTS]
         self._level = parts.level
+        self._copies = RemoteCopies(parts.clock, COPY_IDLE_S)
         loop.register(ARCHIVE, Consumer(lambda hosted, reader: ArchiveFeed(self, hosted, reader), CHECKPOINT_S))
 
     def handle(self, hosted: HostedReplica, request: storage_pb2.ArchiveRead, responder: Responder) -> None:
         """Answer under the lease, so that the reply covers every acknowledged write. Raises CorruptItem.
 
         A request asks for a slice of items, a step of verification, a slice of changes, or just the applied position.
-        A damaged store can hide items, so it is verified after they are read. Until then, `unverified_copies` keeps a
-        compaction from replacing the file.
+        A damaged store can hide items, so it is verified after they are read. The archiver checks that both
+        replies have the same source.
         """
         feed = self.loop.feed(hosted, ARCHIVE_READER) if hosted.may_read() else None
         if not isinstance(feed, ArchiveFeed):
@@ -76,15 +81,11 @@ class ArchiveFeeds:
         applied = hosted.partition.applied
         if request.items_from:
             rows = item_slice(hosted.store, request.items_from, self._share.step_size(SLICE_BYTES))
-            rows.busy, feed.verification = self._level.slows(NodeJob.BACKUPS), None
-            hosted.unverified_copies.add(feed)
+            rows.busy, rows.source = self._level.slows(NodeJob.BACKUPS), source_of(hosted)
+            self._copies.use(hosted).note_read()
         elif request.verify:
-            feed.verification = feed.verification or Verification(hosted.store)
-            has_passed = feed.verification.step(self._share.step_size(STEP_ROWS))
-            rows = storage_pb2.ArchiveRows(verifying=not has_passed, busy=self._level.slows(NodeJob.BACKUPS))
-            if not rows.verifying:
-                feed.verification = None
-                hosted.unverified_copies.discard(feed)
+            rows = storage_pb2.ArchiveRows(busy=self._level.slows(NodeJob.BACKUPS), source=source_of(hosted))
+            rows.verifying = not self._copies.use(hosted).step(self._share.step_size(STEP_ROWS))
         else:
             rows = feed.read(request) if request.changes else storage_pb2.ArchiveRows(position=applied.position)
         rows.epoch, rows.sealed_at = applied.epoch, hosted.partition.readers.span.end
@@ -99,8 +100,7 @@ class ArchiveFeeds:
         if request.items_from:
             probe.expect_items(request.items_from, SLICE_ITEMS, self._share.step_size(SLICE_BYTES))
         elif request.verify:
-            running = (feed.verification for feed in self.loop.feeds(hosted) if isinstance(feed, ArchiveFeed))
-            expect_step(next(running, None), self._share.step_size(STEP_ROWS), probe)
+            self._copies.peek(hosted).expect_step(self._share.step_size(STEP_ROWS), probe)
         elif request.changes:
             expect_changes(request.after, probe)
 
@@ -121,8 +121,6 @@ class ArchiveFeed(Feed):
 
     def __init__(self, feeds: ArchiveFeeds, hosted: HostedReplica, reader: Reader) -> None:
         super().__init__(hosted, reader)
-        self.verification: Verification | None = None
-        """The running check of the store, if any. It began after the archiver's last read of items."""
         self._feeds = feeds
         self._confirmed = reader.position
         self._served = -1  # the position of the last reply

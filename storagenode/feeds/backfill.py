@@ -9,17 +9,11 @@ which names some keys, and the destination's `Feed` then sends those items. `Fil
 
 from __future__ import annotations
 
-from typing import Final
-
 from trizone.storagenode.feeds.feed import Feed
+from trizone.storagenode.replicas.verified_copy import VerificationTurns, VerifiedCopy
 from trizone.storagenode.state.changes.readers import Fill
 from trizone.storagenode.state.commands.indexes import TouchCommand, decode_touch, encode_touch
-from trizone.storagenode.storage.integrity.verification import Verification, expect_step
 from trizone.storagenode.storage.paging.probe import RowProbe
-
-ROUNDS: Final = 3
-"""Each round costs a walk over the whole store, and a new leader repeats the unfinished one."""
-ROUND_ITEMS_MIN = 1024
 
 
 class Backfill:
@@ -28,25 +22,20 @@ class Backfill:
     The log records only verified progress, so the next leader sends again whatever this one may have missed.
     """
 
-    def __init__(self, feed: Feed, fill: Fill) -> None:
+    def __init__(self, feed: Feed, fill: Fill, turns: VerificationTurns) -> None:
         self.through = fill.through
         """The last key that was sent."""
+        self.copy = VerifiedCopy(feed.hosted, turns)
+        """The round's reads. While it `is_verifying`, `step` has more to do without any event."""
         self._feed = feed
-        self._items = 0  # sent in this round
         self._round_end: TouchCommand | None = None  # the round's last touch, once all of its keys are listed
-        self._verification: Verification | None = None
-
-    @property
-    def is_verifying(self) -> bool:
-        """Whether `step` has more to do without any event."""
-        return self._verification is not None
 
     def expect_step(self, verified_rows: int, probe: RowProbe) -> None:
         """Tell the probe which rows the next step will read."""
         if self._round_end is None:
             self._feed.expect_fill(self.through, probe)
         else:
-            expect_step(self._verification, verified_rows, probe)
+            self.copy.expect_step(verified_rows, probe)
 
     def step(self, fill: Fill, verified_rows: int) -> bytes | None:
         """Return the next TOUCH entry if one is due, or verify `verified_rows` rows. Raises CorruptItem, StoreBroken.
@@ -56,10 +45,10 @@ class Backfill:
         if self._round_end is None:
             if (entry := self._feed.fill_step(fill._replace(through=self.through))) is None:
                 return None
-            self._feed.hosted.unverified_copies.add(self)  # no compaction may replace the file before it is verified
             touch = decode_touch(entry)
-            self.through, self._items = touch.through, self._items + len(touch.keys)
-            if touch.done or self._items >= max(ROUND_ITEMS_MIN, self._feed.hosted.partition.applied.items / ROUNDS):
+            self.through = touch.through
+            self.copy.note_read(len(touch.keys))
+            if touch.done or self.copy.has_full_round:
                 self._round_end = touch
             if touch.keys:  # log them with the old `through`, since this progress is not verified yet
                 return encode_touch(touch.index, touch.keys, fill.through, done=False)
@@ -71,11 +60,7 @@ class Backfill:
         It begins only when the destination has confirmed the round: entries name only keys, so until then the feed
         still reads items from the store.
         """
-        if self._round_end is None or self._feed.confirmed < fill.position:
+        if self._round_end is None or self._feed.confirmed < fill.position or not self.copy.step(verified_rows):
             return None
-        self._verification = self._verification or Verification(self._feed.hosted.store)
-        if not self._verification.step(verified_rows):
-            return None
-        self._feed.hosted.unverified_copies.discard(self)
-        last, self._round_end, self._verification, self._items = self._round_end, None, None, 0
+        last, self._round_end = self._round_end, None
         return encode_touch(last.index, (), last.through, done=last.done)

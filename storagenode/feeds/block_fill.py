@@ -27,7 +27,6 @@ import asyncio
 import logging
 from collections.abc import Callable
 from contextlib import closing
-from functools import partial
 from typing import Final
 
 from trizone.cluster.blocks.loader import BlockLoader, FencedError
@@ -49,10 +48,10 @@ from trizone.storagenode.feeds.feed import Feed
 from trizone.storagenode.feeds.index_feed import image_of
 from trizone.storagenode.replicas.incidents import ReplicaWork
 from trizone.storagenode.replicas.states import StorePurpose
+from trizone.storagenode.replicas.verified_copy import VerificationTurns, VerifiedCopy
 from trizone.storagenode.state.changes.readers import Fill
 from trizone.storagenode.state.commands.indexes import encode_touch
-from trizone.storagenode.storage.integrity.verification import STEP_ROWS, Verification, expect_step
-from trizone.storagenode.storage.paging.probe import Forecast, RowProbe
+from trizone.storagenode.storage.paging.probe import RowProbe
 
 ITEMS_MIN = 1024
 """A partition with fewer items is backfilled by touches, which need fewer messages."""
@@ -87,6 +86,7 @@ class BlockFills:
         self.share = share
         self.scratch = scratch
         self.turns = asyncio.Semaphore(ROUNDS_AT_ONCE)
+        self.verifications = VerificationTurns(share.clock)
 
 
 class BlockFill:
@@ -105,6 +105,7 @@ class BlockFill:
         self._wake = wake
         self._epoch = feed.hosted.replica.epoch
         self._use = feed.hosted.begin_use(StorePurpose.SERVE)
+        self._copy = VerifiedCopy(feed.hosted, shared.verifications)
         self._scratch: Scratch | None = shared.scratch
         fill = feed.reader.fill
         is_resumed = fill is not None and (fill.is_loading or fill.through)
@@ -176,7 +177,7 @@ class BlockFill:
                     break
             await self._verify()
         finally:
-            hosted.unverified_copies.discard(self)
+            self._copy.close()
         await self._await_applied(self._log_step(self.through, done=is_done))
         return is_done
 
@@ -214,7 +215,7 @@ class BlockFill:
         hosted, steps = self._hosted, JobSteps(self._shared.share)
         loader = self._loader(2 * opened_at)  # doubled, so that `_close_round` has a fence below the next round's
         after, is_done = self.through, False
-        hosted.unverified_copies.add(self)  # keeps a compaction from replacing the file before `_verify` has seen it
+        self._copy.note_read()  # for the whole round
 
         def has_more() -> bool:
             """Return whether the round goes on. It reads at least once, however many changes it holds up."""
@@ -224,19 +225,15 @@ class BlockFill:
         while has_more():
             async with discarding(Sorter(self._scratch, encrypted=self._is_encrypted())) as sorter:
                 while has_more() and not sorter.is_full:
-                    await self._fetch_pages(self._expect_read, steps)
+                    if await hosted.pages.fetch(hosted.store, self._expect_read):
+                        steps.begin()  # waiting is no work
+                    self._check()
                     rows, items, is_done = self._read()
                     self._items_left -= items
                     await sorter.add(rows, steps)
                     await steps.rest()
                 await loader.load(sorter.pages(steps), steps)
         return is_done
-
-    async def _fetch_pages(self, forecast: Forecast, steps: JobSteps) -> None:
-        """Wait for the pages of the next step, which is no work, and check that the backfill may go on."""
-        if await self._hosted.pages.fetch(self._hosted.store, forecast):
-            steps.begin()
-        self._check()
 
     def _expect_read(self, probe: RowProbe) -> None:
         share = self._shared.share
@@ -275,13 +272,8 @@ class BlockFill:
 
     async def _verify(self) -> None:
         """Verify the store in steps. Raises CorruptItem and StoreBroken."""
-        steps, verification = JobSteps(self._shared.share), Verification(self._hosted.store)
-        while True:
-            rows = steps.share.step_size(STEP_ROWS)
-            await self._fetch_pages(partial(expect_step, verification, rows), steps)
-            if verification.step(rows):
-                return
-            await steps.rest()
+        if not await self._copy.verify(self._shared.share, self._may_go_on):
+            raise _RoundLostError
 
     def _log_step(self, through: bytes, *, done: bool = False, is_loading: bool = False) -> int:
         """Propose a TOUCH entry without keys, and return its position."""
@@ -294,12 +286,15 @@ class BlockFill:
         self._check()
 
     def _check(self) -> None:
-        """Raise _RoundLostError unless the replica still leads this term, with the same state and the index."""
-        hosted = self._hosted
-        is_same = hosted.replica.epoch == self._epoch and self._use.is_valid
-        has_index = self._index_table in hosted.partition.readers.fills
-        if not (is_same and has_index and hosted.serving and hosted.partition.split is None):
+        if not self._may_go_on():
             raise _RoundLostError
+
+    def _may_go_on(self) -> bool:
+        """Return whether the replica still leads this term, with the same state and the index."""
+        hosted = self._hosted
+        is_same = hosted.replica.epoch == self._epoch and self._use.is_valid and not self._copy.is_lost
+        has_index = self._index_table in hosted.partition.readers.fills
+        return is_same and has_index and hosted.serving and hosted.partition.split is None
 
     def _fill(self) -> Fill:
         return self._hosted.partition.readers.fills[self._index_table]

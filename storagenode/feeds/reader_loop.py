@@ -33,6 +33,7 @@ from trizone.storagenode.feeds.parent_wait import ParentWait
 from trizone.storagenode.replicas.containment import containing
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.incidents import ReplicaWork
+from trizone.storagenode.replicas.verified_copy import VerificationTurns
 from trizone.storagenode.state.changes.readers import (
     ARCHIVE,
     INDEX,
@@ -124,6 +125,7 @@ class ReaderLoop:
         self._replicas = replicas
         self._requests = requests
         self._report = report
+        self._turns = VerificationTurns(clock)
         self._consumers: dict[str, Consumer] = {}
         self._led: dict[HostedReplica, _LedPartition] = {}
         self._woken: dict[HostedReplica, None] = {}  # an ordered set of the partitions to advance
@@ -238,7 +240,7 @@ class ReaderLoop:
         led.stopped.add(reader.name)
         led.readers = dict(led.readers)  # a caller may be iterating over them
         if (running := led.readers.pop(reader.name, None)) is not None:
-            _close(running.feed)
+            _close(running)
         pause_s = hosted.errors.pause_s(_WORK[reader.kind])
         asyncio.get_running_loop().call_later(pause_s, self._resume, hosted, led, reader.name)
 
@@ -337,7 +339,7 @@ class ReaderLoop:
             elif each.parent is None:
                 each.parent = ParentWait(each.feed, self._requests, self._clock, partial(self.wake, hosted))
         for each in previous.values():
-            _close(each.feed)
+            _close(each)
 
     def _read(self, hosted: HostedReplica, led: _LedPartition) -> bool:
         """Read the next slice, once for all feeds at the same position. Returns whether rows are left.
@@ -381,6 +383,8 @@ class ReaderLoop:
         """
         fill = reader.feed.reader.fill  # `feed.reader` is the reader's record in the replicated state
         if fill is None or reader.filled or hosted.partition.readers.span.end:  # a sealed partition has an end
+            if reader.backfill is not None:
+                reader.backfill.copy.close()
             return
         if reader.feed.filled:
             reader.filled = True
@@ -395,13 +399,16 @@ class ReaderLoop:
         """Take the backfill's next step once it has rested."""
         if reader.resting is not None or reader.feed.fills_itself():
             return
-        reader.backfill = backfill = reader.backfill or Backfill(reader.feed, fill)
+        reader.backfill = backfill = reader.backfill or Backfill(reader.feed, fill, self._turns)
         verified_rows = self._share.step_size(STEP_ROWS)
         if not self._has_pages(hosted, reader.fill_latch, partial(backfill.expect_step, verified_rows)):
             return
         began = self._clock.boottime()
         entry = backfill.step(fill, verified_rows)
-        if entry is None and not backfill.is_verifying:
+        if backfill.copy.awaits_turn:
+            self.wake_later(hosted)
+            return
+        if entry is None and not backfill.copy.is_verifying:
             return  # a reply will wake the partition
         cost_s = self._clock.boottime() - began
         if entry is not None:
@@ -410,7 +417,7 @@ class ReaderLoop:
         self._share.record(began - cost_s, began)
         if rest_s := self._share.rest_s(began):
             reader.resting = asyncio.get_running_loop().call_later(rest_s, self._end_rest, hosted, reader)
-        elif backfill.is_verifying:  # it checks the store for damage in steps, and no event triggers the next
+        elif backfill.copy.is_verifying:  # it checks the store in steps, and no event triggers the next
             self.wake(hosted)
 
     def _end_rest(self, hosted: HostedReplica, reader: _OpenReader) -> None:
@@ -441,7 +448,10 @@ class ReaderLoop:
             led.checkpoint_entry = hosted.propose(encode_read(positions))
 
 
-def _close(feed: Feed) -> None:
+def _close(reader: _OpenReader) -> None:
+    feed = reader.feed
+    if reader.backfill is not None:
+        reader.backfill.copy.close()
     with containing(feed.hosted, _WORK[feed.reader.kind]):
         feed.close()
 

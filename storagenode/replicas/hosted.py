@@ -105,6 +105,7 @@ class HostedReplica:
         self.unverified_copies: WeakSet[object] = WeakSet()
         """Jobs that have read the store and have yet to verify it. Until then, no compaction may replace its file."""
         self.store_state = StoreState()
+        self.swaps = 0  # how often the store has got another file
         self.led_epoch = 0  # the last epoch in which it led
         self.steps = 0
         """A counter that rises with every event on the replica."""
@@ -240,7 +241,7 @@ class HostedReplica:
         """Have `swap` give the store its new contents. If it raises, the replica is unchanged."""
         swapped = self.store_state.swap(cause)
         swap(self.store)
-        self.store_state = swapped
+        self.store_state, self.swaps = swapped, self.swaps + 1
 
     async def discard_after_failed_sync(self, error: StoreError, stores: Stores, executor: BlockingExecutor) -> None:
         """Discard the store, whose pages the kernel may have dropped, and raise StoreBroken to stop the node.

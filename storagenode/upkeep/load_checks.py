@@ -7,10 +7,10 @@ damage is not reported to the job, but starts the replica's repair. A replica is
 from __future__ import annotations
 
 import asyncio
+from contextlib import closing
 from functools import partial
 
 from trizone.cluster.blocks.store_checks import ANSWER_AFTER_S
-from trizone.cluster.runtime.pace import JobSteps
 from trizone.cluster.wire import node_pb2
 from trizone.storagenode.core.load_level import NodeJob
 from trizone.storagenode.core.store_errors import DAMAGE, StoreError
@@ -19,7 +19,7 @@ from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.incidents import ReplicaWork
 from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.replicas.states import StorePurpose
-from trizone.storagenode.storage.integrity.verification import STEP_ROWS, Verification, expect_step
+from trizone.storagenode.replicas.verified_copy import VerificationTurns, VerifiedCopy
 
 APPLY_POLLS, APPLY_POLL_INTERVAL_S = 200, 0.01
 """A replica that is cut off or out of space cannot apply its log. After this time, the rows that it has are checked."""
@@ -35,6 +35,7 @@ class LoadChecks:
         self._tasks = parts.tasks
         self._vitals = parts.peers.vitals
         self._share = parts.level.shares[NodeJob.OWN_JOBS]
+        self._turns = VerificationTurns(parts.clock)
         self._checks: dict[int, asyncio.Task[None]] = parts.replicas.notes()  # by partition
 
     async def serve(self, message: bytes) -> bytes:
@@ -57,19 +58,10 @@ class LoadChecks:
     async def _check(self, hosted: HostedReplica) -> None:
         """Walk the store's rows, and report any damage for repair."""
         await _await_applied(hosted)
-        steps = JobSteps(self._share)
         try:
-            verification = Verification(hosted.store)
-            while True:
-                rows = self._share.step_size(STEP_ROWS)
-                if await hosted.pages.fetch(hosted.store, partial(expect_step, verification, rows)):
-                    steps.begin()
-                if not hosted.allows(StorePurpose.CHECK):
-                    return
-                if verification.step(rows):
+            with closing(VerifiedCopy(hosted, self._turns)) as copy:
+                if await copy.verify(self._share, partial(hosted.allows, StorePurpose.CHECK)):
                     self.verified += 1
-                    return
-                await steps.rest()
         except DAMAGE as error:
             hosted.found_damage(error)
         except StoreError:  # its encryption keys have gone

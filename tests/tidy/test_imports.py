@@ -137,7 +137,7 @@ PURE = {
     "project_modules write_journal",
     "trizone/cluster/archive": "folder keys later_states",
     "trizone/cluster/catalog": "",
-    "trizone/cluster/requests": "detours executor fan_out lane pushed_catalog",
+    "trizone/cluster/requests": "detours executor fan_out lane pushed_catalog pages",
     "trizone/console/lab": "charts cost counter_view export keys live own_keys page",
     "trizone/console/model": "",
     "trizone/data_tools/design": "cluster_runs load",

@@ -17,8 +17,10 @@ from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.clients.changes import CatalogChanges
 from trizone.cluster.failures import error_of
 from trizone.cluster.features import Feature
+from trizone.cluster.key_range import KeyRange
 from trizone.cluster.requests.call import Call
 from trizone.cluster.requests.executor import CatalogView
+from trizone.cluster.requests.pages import pages
 from trizone.cluster.requests.writes import atomic_writes
 from trizone.cluster.runtime.clock import Clock
 from trizone.cluster.runtime.random_source import RandomSource
@@ -158,18 +160,18 @@ class InternalRows:
     async def last(self, limit: int, prefix: str, before: str = "") -> list[Item]:
         """Return up to `limit` rows whose names have the prefix, in descending order from below the name `before`."""
         start, found = self._key(prefix), list[Item]()
-        end = self._key(before) if before else prefix_end(start)
-        while len(found) < limit:
-            # A call goes to the partition of its key, and a split may have cut the rows apart.
-            topology, table = self._context.executor.topology, self._table()
-            low = max([start, *(each.low for each in topology.partitions_of(table.id) if each.low < end)])
-            query = storage_pb2.Query(
-                start=low, end=end, reverse=True, limit=limit - len(found), max_bytes=PAGE_BYTES, consistent=True
+        keys = KeyRange(start, self._key(before) if before else prefix_end(start))
+
+        def query(part: KeyRange) -> storage_pb2.Query:
+            rows = limit - len(found)
+            return storage_pb2.Query(
+                start=part.low, end=part.high, reverse=True, limit=rows, max_bytes=PAGE_BYTES, consistent=True
             )
-            reply = (await self._call(query, low)).query
-            found += orjson.loads(b"[%b]" % reply.items)
-            # Without a `last_key` this partition is exhausted, and the one below it comes next.
-            if (end := reply.last_key or low) == start:
+
+        await self.has_table()  # refreshes the catalog if another process has just created the table
+        async for page in pages(self._context.executor, self._table, keys, query, reverse=True):
+            found += orjson.loads(b"[%b]" % page.reply.query.items)
+            if len(found) >= limit:
                 break
         return found
 

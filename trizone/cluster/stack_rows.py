@@ -1,7 +1,7 @@
 """Reads the rows of CloudFormation stacks for backups. Routers write them, in `trizone/api/stacks/store.py`.
 
-Stacks are stored in an internal table with the partition key `group` and the sort key `name`. A query reaches only one
-partition, so the range of rows is read partition by partition. The archive copies each row's `body` without parsing it.
+Stacks are stored in an internal table with the partition key `group` and the sort key `name`. The archive copies each
+row's `body` without parsing it.
 """
 
 from __future__ import annotations
@@ -13,11 +13,11 @@ from typing import Final
 import orjson
 
 from trizone.cluster.archive.stack_copy import StackCopy
-from trizone.cluster.failures import error_of
 from trizone.cluster.internal_rows import PAGE_BYTES, RowCalls
-from trizone.cluster.requests.call import Call
+from trizone.cluster.key_range import KeyRange
+from trizone.cluster.requests.pages import pages
 from trizone.cluster.wire import storage_pb2
-from trizone.dynamo.keys import next_key, prefix_end, row_key
+from trizone.dynamo.keys import prefix_end, row_key
 
 STACKS: Final = "stacks"
 """Both the label by which the catalog finds the internal table, and the `group` of the rows of undeleted stacks."""
@@ -30,13 +30,10 @@ async def stack_rows(calls: RowCalls) -> AsyncIterator[StackCopy]:
     if (table := calls.topology.internal_table(STACKS)) is None:
         return
     start = row_key(table.keys, table.attribute_types, {"group": {"S": STACKS}, "name": {"S": STACK_PREFIX}})
-    end = prefix_end(start)
-    while start < end:
-        high = min(end, calls.topology.partition_for(table.id, start).high)
-        query = storage_pb2.Query(start=start, end=high, max_bytes=PAGE_BYTES, consistent=True, unmetered=True)
-        reply = await calls.call(Call(table, start, query))
-        if reply.HasField("failure"):
-            raise error_of(reply.failure)
-        for item in orjson.loads(b"[%b]" % reply.query.items):
+    async for page in pages(calls, lambda: table, KeyRange(start, prefix_end(start)), _query):
+        for item in orjson.loads(b"[%b]" % page.reply.query.items):
             yield StackCopy(item["name"]["S"].removeprefix(STACK_PREFIX), b64decode(item["body"]["B"]))
-        start = next_key(reply.query.last_key) if reply.query.last_key else high
+
+
+def _query(keys: KeyRange) -> storage_pb2.Query:
+    return storage_pb2.Query(start=keys.low, end=keys.high, max_bytes=PAGE_BYTES, consistent=True, unmetered=True)

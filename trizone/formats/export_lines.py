@@ -91,10 +91,17 @@ class RecordPage(NamedTuple):
     """A batch of records that an export has read from its table.
 
     `size` is their size by DynamoDB's rules. `position` is an opaque cursor from which reading resumes after them.
-    `fraction` is the share of the export that has been read so far.
+    `fraction` is the share of the export that has been read so far. Unless a page `is_verified`, it counts only once a
+    later one is, and all up to there have the same `source`.
     """
 
     records: Records
     size: int
     position: bytes
     fraction: float
+    source: bytes = b""
+    is_verified: bool = True
+
+
+class RecordsLostError(Exception):
+    """The pages since the last verified one may lack records, and must be read again."""

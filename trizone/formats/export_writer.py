@@ -3,6 +3,9 @@
 The checkpoint has a constant size. It names the last file's receipt, a temporary object that holds the file's manifest
 entry and names the receipt before it. Data files have random names, so a replaced worker cannot overwrite one.
 Only a worker that resumes reads from the bucket. If it may not, it starts over.
+
+A live table's pages are verified only some time after they were read. If that fails, the writer goes back to the last
+file that ended with a verified page. The later files are then in no chain of receipts, and are deleted at the end.
 """
 
 from __future__ import annotations
@@ -22,7 +25,7 @@ from trizone.cluster.objects.store import AccessDeniedError, ObjectStore
 from trizone.cluster.runtime.clock import Clock
 from trizone.cluster.runtime.random_source import RandomSource
 from trizone.cluster.runtime.tasks import read_ahead
-from trizone.formats.export_lines import RecordPage, Records, export_lines
+from trizone.formats.export_lines import RecordPage, Records, RecordsLostError, export_lines
 from trizone.formats.manifests import FILES, DataFile, Export, data_files, manifests
 
 FILE_BYTES = 16 << 20
@@ -43,6 +46,8 @@ class ExportState(msgspec.Struct, frozen=True, omit_defaults=True):
     `position` is where the source resumes. `fraction`, `items` and `size` measure the progress up to there.
     `receipt` names the last complete data file's receipt, and is empty before the first.
     `written` says that all data files are complete, and `published` that the manifests are too.
+    `ahead` is the state after a later file, whose last records came from its `source` and are not verified yet. An
+    older router ignores it, and so resumes at verified records.
     """
 
     position: bytes = b""
@@ -52,6 +57,8 @@ class ExportState(msgspec.Struct, frozen=True, omit_defaults=True):
     receipt: str = ""
     written: bool = False
     published: bool = False
+    ahead: ExportState | None = None
+    source: bytes = b""
 
 
 class _Receipt(msgspec.Struct, frozen=True):
@@ -105,12 +112,13 @@ class ExportWriter:
         self._random = random
         self._save = save
         self._receipts: dict[str, _Receipt] = {}
+        self._checkpoint = ExportState()
 
     async def write(self, source: RecordSource, state: ExportState) -> ExportState:
         """Complete the export from a checkpoint. Raises ObjectStoreError and the errors of `source`."""
-        if state.receipt and not state.published:
-            try:
-                await self._files(state)  # find out now whether the earlier receipts can be read, and cache them
+        if not state.published:
+            try:  # find out now whether the earlier receipts can be read, and cache them
+                await self._files(state.ahead or state)
             except AccessDeniedError:  # a write-only bucket does not give the receipts back
                 state = ExportState()
         if not state.written:
@@ -129,26 +137,44 @@ class ExportWriter:
 
     async def _write_data(self, source: RecordSource, state: ExportState) -> ExportState:
         """Write the data files for all records after the checkpoint, and return the last checkpoint."""
-        file = _OpenFile(self._export)
+        self._checkpoint, has_gone_back = state, False
+        while True:
+            try:
+                return await self._write_pages(source, has_gone_back=has_gone_back)
+            except RecordsLostError:
+                self._checkpoint, has_gone_back = msgspec.structs.replace(self._checkpoint, ahead=None), True
+
+    async def _write_pages(self, source: RecordSource, *, has_gone_back: bool) -> ExportState:
+        """Try to write all remaining data files. Raises RecordsLostError.
+
+        A file also ends early at a verified page, if going back would otherwise lose whole files or has happened.
+        """
+        file, state = _OpenFile(self._export), self._checkpoint.ahead or self._checkpoint
         async with read_ahead(source(state.position)) as pages:
             async for page in pages:
-                if file.length >= FILE_BYTES:
+                if state.source not in (b"", page.source):
+                    raise RecordsLostError
+                ends_early = not state.source and (has_gone_back or self._checkpoint.ahead is not None)
+                if file.length >= FILE_BYTES or ends_early:
                     state = await self._finish(file, state)
                     file = _OpenFile(self._export)
                 await file.add(page.records)
-                items = state.items + len(page.records)
-                size = state.size + page.size
-                state = ExportState(page.position, page.fraction, items, size, state.receipt)
+                items, size = state.items + len(page.records), state.size + page.size
+                unverified = b"" if page.is_verified else page.source
+                state = ExportState(page.position, page.fraction, items, size, state.receipt, source=unverified)
+        assert not state.source, "a source's last page is verified"
         return await self._finish(file, msgspec.structs.replace(state, written=True))
 
     async def _finish(self, file: _OpenFile, state: ExportState) -> ExportState:
-        """Upload a data file and its receipt, then save and return a checkpoint that names the receipt."""
-        name = self._random.bytes(8)
-        receipt = _Receipt(await file.upload(self._store, self._export.data_key(name)), state.receipt)
-        await self._store.put(self._export.key(_RECEIPTS + name.hex()), msgspec.json.encode(receipt))
-        self._receipts[name.hex()] = receipt
-        state = msgspec.structs.replace(state, receipt=name.hex())
-        await self._save(state)
+        """Upload a data file and its receipt, then save a checkpoint. Return the state that names the receipt."""
+        if file.items or state.written:
+            name = self._random.bytes(8)
+            receipt = _Receipt(await file.upload(self._store, self._export.data_key(name)), state.receipt)
+            await self._store.put(self._export.key(_RECEIPTS + name.hex()), msgspec.json.encode(receipt))
+            self._receipts[name.hex()] = receipt
+            state = msgspec.structs.replace(state, receipt=name.hex())
+        self._checkpoint = msgspec.structs.replace(self._checkpoint, ahead=state) if state.source else state
+        await self._save(self._checkpoint)
         return state
 
     async def _files(self, state: ExportState) -> list[DataFile]:

@@ -9,11 +9,12 @@ from typing import Final
 
 from trizone.cluster.catalog.topology import Partition
 from trizone.cluster.key_range import KeyRange
-from trizone.cluster.requests.call import Call, PartitionSplitError
+from trizone.cluster.requests.call import Call
 from trizone.cluster.requests.fan_out import fan_out
+from trizone.cluster.requests.pages import pages
 from trizone.cluster.wire import regions_pb2, storage_pb2
 from trizone.dynamo.errors import ApiError
-from trizone.dynamo.keys import HASH_SIZE
+from trizone.dynamo.keys import HASH_SIZE, next_key
 from trizone.dynamo.table import Table
 from trizone.replicator.naming import (
     NotInRegionError,
@@ -79,8 +80,7 @@ class RangeReader:
     async def rows(self, request: regions_pb2.RowsRequest) -> regions_pb2.RowsReply:
         """Return a page of a range's items or tombstones."""
         try:
-            table, number = self._named(request.table)
-            return await self._rows_here(table, number, request.range, request.after, tombstones=request.tombstones)
+            return await self._rows_here(request)
         except (NotInRegionError, ApiError) as error:
             return regions_pb2.RowsReply(error=str(error))
 
@@ -111,27 +111,22 @@ class RangeReader:
         total = sum(total for total, _ in sums) % _MODULUS
         return RangeSum(total.to_bytes(16, "big"), sum(items for _, items in sums))
 
-    async def _rows_here(
-        self, table: Table, number: int, range_: regions_pb2.Range, after: bytes, *, tombstones: bool
-    ) -> regions_pb2.RowsReply:
+    async def _rows_here(self, request: regions_pb2.RowsRequest) -> regions_pb2.RowsReply:
         """Read the next page of a range after the row key `after`, from the first partition that has any rows.
 
         An empty `after` asks for the first page, and in the reply marks the last. A row key begins with its hash, so it
         can be compared with the bounds of ranges and partitions.
         """
-        end = KeyRange.of_hashes(range_.low, range_.high).high
-        read = storage_pb2.ReadRange(
-            low=range_.low, high=range_.high, after=after, tombstones=tombstones, number=number
-        )
-        for partition in self._requests.topology.partitions_of(table.id):
-            if partition.high <= max(range_.low, after) or end <= partition.low:
-                continue
-            try:
-                reply = succeeded(await self._requests.call(Call.to(partition, table, read))).range
-            except PartitionSplitError:  # start over: the executor's topology includes the splits that it has met
-                return await self._rows_here(table, number, range_, after, tombstones=tombstones)
-            if reply.rows:
-                # If the range goes on in the next partition, the caller must ask again even when this one has no more.
-                last = reply.rows[-1].key if partition.high < end else reply.after
-                return regions_pb2.RowsReply(rows=reply.rows, after=last, read_ms=reply.read_ms)
+        whole, (_, number) = KeyRange.of_hashes(request.range.low, request.range.high), self._named(request.table)
+
+        def read(keys: KeyRange) -> storage_pb2.ReadRange:
+            return storage_pb2.ReadRange(
+                low=keys.low, high=keys.last_hash, tombstones=request.tombstones, number=number
+            )
+
+        keys = KeyRange(next_key(request.after), whole.high) if request.after else whole
+        async for page in pages(self._requests, lambda: self._named(request.table)[0], keys, read):
+            if (found := page.reply.range).rows:
+                last = b"" if page.rest is None else found.rows[-1].key
+                return regions_pb2.RowsReply(rows=found.rows, after=last, read_ms=found.read_ms)
         return regions_pb2.RowsReply()

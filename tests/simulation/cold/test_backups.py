@@ -15,9 +15,9 @@ from trizone.storagenode.state.changes import archive_reads
 
 @pytest.mark.extended
 def test_backups_begin_although_their_first_run_takes_longer_than_a_request_may():
-    async def slow_read(*arguments, read=snapshot.read_partition):
+    async def slow_read(*arguments, read=snapshot.read_items, **options):
         await asyncio.sleep(FLUSH_S / 6)
-        return await read(*arguments)
+        return await read(*arguments, **options)
 
     async def story(copy, _):
         def available():
@@ -27,7 +27,7 @@ def test_backups_begin_although_their_first_run_takes_longer_than_a_request_may(
         puts = [{"PutRequest": {"Item": {"id": {"S": str(number)}}}} for number in range(12)]
         await copy.expect(lambda: copy.topology.table_named("slow").status == "ACTIVE", "create the table")
         await copy.call("BatchWriteItem", RequestItems={"slow": puts})
-        with patch.object(snapshot, "read_partition", slow_read), patch.object(archive_reads, "SLICE_ITEMS", 1):
+        with patch.object(snapshot, "read_items", slow_read), patch.object(archive_reads, "SLICE_ITEMS", 1):
             for name in ("first", "second"):
                 reply = await copy.client.call_once("CreateBackup", {"TableName": "slow", "BackupName": name})
                 assert not reply.error

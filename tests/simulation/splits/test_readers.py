@@ -14,8 +14,9 @@ from tests.support.mutants.registry import Mutants
 from tests.support.mutants.suites import MutantTests
 from tests.support.waiting import until
 from trizone.dynamo.link_states import troubled_links
-from trizone.storagenode.feeds import backfill, propagation
+from trizone.storagenode.feeds import propagation
 from trizone.storagenode.feeds.parent_wait import ParentWait
+from trizone.storagenode.replicas import verified_copy
 from trizone.storagenode.state.changes import regional_reads
 
 pytestmark = pytest.mark.extended
@@ -252,7 +253,7 @@ def test_the_backfill_of_an_index_continues_in_the_children(monkeypatch):
 @pytest.mark.rotating
 def test_the_backfill_of_a_region_continues_in_the_children(monkeypatch):
     monkeypatch.setattr(regional_reads, "FILL_ITEMS", 1)
-    monkeypatch.setattr(backfill, "ROUND_ITEMS_MIN", 1)
+    monkeypatch.setattr(verified_copy, "ROUND_ITEMS_MIN", 1)
 
     async def story(table):
         await table.create(indexed=False)

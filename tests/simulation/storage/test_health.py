@@ -1,9 +1,7 @@
 """A replica that is not whole is no source: not for reads, snapshots, backups or new indexes."""
 
 import asyncio
-from contextlib import closing
 from functools import partial
-from itertools import islice
 from unittest.mock import patch
 
 import pytest
@@ -11,6 +9,15 @@ import pytest
 from tests.simulation.faults.splits import order_split
 from tests.simulation.harness.replicas import follower, leader, replica
 from tests.simulation.harness.snapshot_cluster import TABLE, run
+from tests.simulation.storage.hidden_rows import (
+    ITEMS,
+    add_index,
+    call,
+    enable_time_to_live,
+    expired_items,
+    filled,
+    hide_a_row,
+)
 from tests.support.mutants.patches import replaced
 from tests.support.mutants.registry import Mutants
 from tests.support.mutants.suites import MutantTests
@@ -20,44 +27,15 @@ from trizone.storagenode.feeds.reader_loop import ReaderLoop
 from trizone.storagenode.replicas.health import Damage, ReplicaHealth
 from trizone.storagenode.replicas.health_file import HealthFile
 from trizone.storagenode.snapshots.copier import SnapshotCopier
-from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.integrity.verification import Verification
 from trizone.storagenode.upkeep import repair
 
 pytestmark = pytest.mark.extended
 
-ITEMS = 20
-
-
-def hide_a_row(hosted, kind=layout.ITEM):
-    with closing(hosted.store.rows(kind, layout.prefix_end(kind))) as rows:
-        ((key, _),) = islice(rows, 3, 4)
-    hosted.store._on_disk().write(lambda writing: writing.delete(key), lambda: None)
-
-
-async def filled(world, role):
-    await world.start()
-    await world.write(ITEMS)
-    await world.settle()
-    return world.node(role(world)), replica(world, role(world))
-
-
-async def call(world, operation, **request):
-    reply = await world.client.call(operation, request)
-    assert not reply.error, reply
-    return reply.body
-
 
 async def a_new_index_has_every_item(world):
     hide_a_row((await filled(world, leader))[1])
-    index = {"IndexName": "by-n", "KeySchema": [{"AttributeName": "n", "KeyType": "HASH"}]}
-    await call(
-        world,
-        "UpdateTable",
-        TableName=TABLE,
-        AttributeDefinitions=[{"AttributeName": "n", "AttributeType": "N"}],
-        GlobalSecondaryIndexUpdates=[{"Create": index | {"Projection": {"ProjectionType": "KEYS_ONLY"}}}],
-    )
+    await add_index(world)
     await asyncio.sleep(15)
     assert (await call(world, "Scan", TableName=TABLE, IndexName="by-n"))["Count"] == ITEMS
 
@@ -85,15 +63,9 @@ async def an_export_has_every_item(world):
 
 
 async def every_expired_item_is_deleted(world):
-    await world.start()
-    for number in range(ITEMS):
-        item = {"id": {"S": str(number)}, "until": {"N": str(int(world.cluster.nodes[0].clock.wall()) - 100)}}
-        await call(world, "PutItem", TableName=TABLE, Item=item)
-    await world.settle()
+    await expired_items(world)
     hide_a_row(replica(world, leader(world)))
-    await call(
-        world, "UpdateTimeToLive", TableName=TABLE, TimeToLiveSpecification={"Enabled": True, "AttributeName": "until"}
-    )
+    await enable_time_to_live(world)
     assert await until(lambda: not replica(world, "node-a").partition.applied.items, 60, step=1)
 
 
@@ -239,21 +211,6 @@ def test_a_backup_reads_its_uploaded_runs_again_if_their_source_was_damaged(monk
     monkeypatch.setattr("trizone.cluster.archive.manifest.RUN_BYTES", 3000)
     monkeypatch.setattr("trizone.storagenode.state.changes.archive_reads.SLICE_ITEMS", 2)
     run(1, a_backup_has_every_item)
-
-
-def test_an_export_fails_if_its_source_is_damaged_after_the_first_check():
-    async def story(world):
-        _, hosted = await filled(world, leader)
-        read = hosted.partition.query_slice
-
-        def damage_and_read(*arguments):
-            hide_a_row(hosted)
-            return read(*arguments)
-
-        hosted.partition.query_slice = damage_and_read
-        assert "damaged during the export" in (await export(world))["FailureMessage"]
-
-    run(1, story)
 
 
 def test_compaction_does_not_hide_damage_from_a_copy_that_has_read_it(monkeypatch):

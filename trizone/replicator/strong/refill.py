@@ -18,13 +18,14 @@ from typing import Final
 
 from trizone.cluster.catalog.topology import Partition
 from trizone.cluster.failures import error_of
-from trizone.cluster.key_range import ALL_KEYS
+from trizone.cluster.key_range import ALL_KEYS, KeyRange
 from trizone.cluster.requests.call import Call
 from trizone.cluster.requests.fan_out import fan_out
+from trizone.cluster.requests.pages import pages
 from trizone.cluster.wire import regions_pb2, storage_pb2
 from trizone.dynamo.backoff import Backoff
-from trizone.dynamo.errors import OUTCOME_UNKNOWN, ApiError, unavailable
-from trizone.dynamo.keys import HASH_SIZE
+from trizone.dynamo.errors import OUTCOME_UNKNOWN, ApiError
+from trizone.dynamo.keys import next_key
 from trizone.dynamo.table import Table
 from trizone.replicator.strong.applier import RETRY_INTERVAL_S, JournalApplier
 from trizone.replicator.strong.context import JournalContext
@@ -121,7 +122,9 @@ class TableRefill:
     async def _fence(self, partition: Partition) -> None:
         """Make the partition ignore late writes of earlier generations, even if none of its items differs."""
         write = self._applier.request([], next(self._positions))
-        await self._call(partition, write)
+        reply = await self._context.executor.call(Call.to(partition, self._newest_table(), write))
+        if reply.HasField("failure"):
+            raise error_of(reply.failure)
 
     async def _next_page(self) -> regions_pb2.JournalPage:
         """Ask the donors in turn until one sends the next page."""
@@ -191,23 +194,15 @@ class TableRefill:
     # --- in both ---
 
     async def _rows_after(self, after: bytes) -> AsyncGenerator[storage_pb2.RegionalRow]:
-        """Yield this region's items after a row key, in order. Raises ApiError, also when it meets a split."""
-        start = after or ALL_KEYS.low
-        while start < ALL_KEYS.high:
-            topology = self._context.executor.topology
-            if topology.table(self._table.id) is None:
-                raise unavailable("The table was deleted")
-            partition = topology.partition_for(self._table.id, start)
-            read = storage_pb2.ReadRange(low=bytes(HASH_SIZE), high=b"\xff" * HASH_SIZE, after=after)
-            reply = (await self._call(partition, read)).range
-            for row in reply.rows:
+        """Yield this region's items after a row key, in order. Raises ApiError."""
+        keys = KeyRange(next_key(after), ALL_KEYS.high) if after else ALL_KEYS
+        async for page in pages(self._context.executor, self._newest_table, keys, _read_range):
+            for row in page.reply.range.rows:
                 yield row
-            start, after = reply.after or partition.high, reply.after
 
-    async def _call(
-        self, partition: Partition, operation: storage_pb2.ReadRange | storage_pb2.RegionalWrite
-    ) -> storage_pb2.Reply:
-        reply = await self._context.executor.call(Call.to(partition, self._context.newest(self._table), operation))
-        if reply.HasField("failure"):
-            raise error_of(reply.failure)
-        return reply
+    def _newest_table(self) -> Table:
+        return self._context.newest(self._table)
+
+
+def _read_range(keys: KeyRange) -> storage_pb2.ReadRange:
+    return storage_pb2.ReadRange(low=keys.low, high=keys.last_hash)

@@ -18,8 +18,9 @@ from trizone.cluster.archive.folder import TableFolder
 from trizone.cluster.archive.manifest import Contents, TableManifest
 from trizone.cluster.archive.periods import Period
 from trizone.cluster.key_range import ALL_KEYS
-from trizone.cluster.wire.storage_pb2 import ArchiveRows, StatisticsReply
+from trizone.cluster.wire.storage_pb2 import ArchiveRows, Reply, StatisticsReply
 from trizone.dynamo import codec
+from trizone.dynamo.checksum import crc32
 
 BLOCKS_PER_RUN, ROWS_PER_BLOCK, BLOCK_BYTES = 16, 3, 150
 READ_S = 0.02
@@ -105,7 +106,12 @@ def test_a_range_stays_bounded_and_grows_only_where_runs_overlap(keys, blocks_ma
 def test_a_snapshot_verifies_a_partition_once_and_more_often_where_leaders_change(reads_per_leader, monkeypatch):
     items, verified_at, sent, reads = 90, [], 0, count()
 
-    async def read_partition(_calls, _partition, request):
+    async def answer(call):
+        reply = Reply(statistics=read_partition(call.operation.archive))
+        reply.statistics.archive.crc = crc32(reply.statistics.archive.rows)
+        return reply
+
+    def read_partition(request):
         nonlocal sent
         read = next(reads)
         assert read < 1000, "the snapshot makes no progress"
@@ -123,14 +129,14 @@ def test_a_snapshot_verifies_a_partition_once_and_more_often_where_leaders_chang
         pass
 
     async def copy():
-        topology = SimpleNamespace(partition_for=lambda *_: SimpleNamespace(id=1, high=ALL_KEYS.high))
+        partition = SimpleNamespace(id=1, low=ALL_KEYS.low, high=ALL_KEYS.high)
+        topology = SimpleNamespace(partition_for=lambda *_: partition, live_table=lambda _: SimpleNamespace(id=1))
         writer = SimpleNamespace(saved=TableManifest(), folder=SimpleNamespace(table=1), put_run=ignore)
-        calls, share = SimpleNamespace(topology=topology), unhindered_steps().share
+        calls, share = SimpleNamespace(topology=topology, call=answer), unhindered_steps().share
         snapshot = SnapshotCopy(writer, SimpleNamespace(calls=calls, pace_backup=ignore, share=share))
         while not snapshot.is_read:
             await snapshot.step(lambda: False)
 
-    monkeypatch.setattr("trizone.autoadmin.archive.snapshot.read_partition", read_partition)
     monkeypatch.setattr("trizone.cluster.archive.manifest.RUN_BYTES", 200)
     run_virtual(copy())
     assert len(verified_at) == 1 if reads_per_leader > items else len(verified_at) >= 3
