@@ -46,7 +46,7 @@ class Feeds:
         share = parts.level.shares[NodeJob.OWN_JOBS]
         self.loop = ReaderLoop(clock, replicas, requests, report, share)
         self.indexes = Propagation(self.loop, clock, requests, BlockFills(requests, parts.tasks, share, scratch))
-        self.regions = Regions(self.loop, clock, settings.region_retention, parts.topology, stale_items)
+        self.regions = Regions(self.loop, parts, stale_items)
         trimming = partial(open_trimming, clock, is_low_on_space)
         self.loop.register(STREAM, Consumer(trimming, retention=settings.stream_retention))
         self.rollover = ShardRollover(

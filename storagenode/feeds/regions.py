@@ -10,24 +10,25 @@ arrive. A region is *cut off* if it fell so far behind that its changes were giv
 
 from __future__ import annotations
 
-from collections.abc import Callable
 from dataclasses import dataclass
 from functools import partial
 from typing import Final
 from weakref import WeakKeyDictionary
 
-from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.features import Feature
-from trizone.cluster.runtime.clock import Clock, Trust
+from trizone.cluster.runtime.clock import Trust
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.codec import make_stamp
 from trizone.dynamo.regions import OWN, RETURNED, is_global, numbers_of, receiving_regions, region_of
 from trizone.dynamo.table import Table
 from trizone.storagenode.connections.router_connection import Responder
+from trizone.storagenode.core.load_level import NodeJob
 from trizone.storagenode.feeds.feed import Consumer
 from trizone.storagenode.feeds.reader_loop import ReaderLoop
 from trizone.storagenode.feeds.region_feed import RegionFeed
 from trizone.storagenode.replicas.hosted import HostedReplica
+from trizone.storagenode.replicas.node_parts import NodeParts
+from trizone.storagenode.replicas.remote_copies import RemoteCopies
 from trizone.storagenode.state.attestations import load_attestations
 from trizone.storagenode.state.changes import regional_reads as reads
 from trizone.storagenode.state.changes.readers import REGION, region_reader
@@ -35,12 +36,15 @@ from trizone.storagenode.state.commands.regions import encode_clock, encode_tomb
 from trizone.storagenode.state.received import encode_horizon, load_horizon
 from trizone.storagenode.state.terms import encode_term
 from trizone.storagenode.storage import layout
+from trizone.storagenode.storage.integrity.verification import STEP_ROWS
 from trizone.storagenode.storage.paging.lookups import RowRange
 from trizone.storagenode.storage.paging.probe import RowProbe
 from trizone.storagenode.upkeep.stale_items import StaleItemGuard
 
 CHECKPOINT_SECONDS: Final = 0.5
 """Minimum interval between checkpoints of a region's progress. Later changes are resent after a crash."""
+REFILL_IDLE_S: Final = 3600.0
+"""How long a verification counts after a refill's last read. The refill may wait for that of the other region."""
 
 
 @dataclass(slots=True)
@@ -54,20 +58,16 @@ class _LeaderState:
 
 
 class Regions:
-    """Serves replicators for all partitions. `retention`: seconds that undelivered changes are kept."""
+    """Serves replicators for all partitions."""
 
-    def __init__(
-        self,
-        loop: ReaderLoop,
-        clock: Clock,
-        retention: float,
-        topology: Callable[[], Topology],
-        stale_items: StaleItemGuard,
-    ) -> None:
+    def __init__(self, loop: ReaderLoop, parts: NodeParts, stale_items: StaleItemGuard) -> None:
+        clock, retention = parts.clock, parts.settings.region_retention
         self._stale_items = stale_items
-        self._topology = topology
+        self._topology = parts.topology
         self._loop = loop
         self._clock = clock
+        self._share = parts.level.shares[NodeJob.BACKGROUND_REQUESTS]
+        self._refills = RemoteCopies(clock, REFILL_IDLE_S)
         self._led: WeakKeyDictionary[HostedReplica, _LeaderState] = WeakKeyDictionary()
         loop.register(REGION, Consumer(partial(RegionFeed, clock), CHECKPOINT_SECONDS, retention=retention))
 
@@ -98,6 +98,9 @@ class Regions:
                 responder.write(self._drop_tombstones(hosted, request.drop_tombstones))
             case "digest":
                 responder.digest(reads.digest_of(hosted.store, table, request.digest))
+            case _ if request.read_range.verified and not (copy := self._refills.use(hosted)).has_passed:
+                copy.step(self._share.step_size(STEP_ROWS))
+                responder.range(storage_pb2.RangeReply(verifying=True))
             case _:
                 now_ms = int(self._clock.wall() * 1000)
                 responder.range(
@@ -113,6 +116,8 @@ class Regions:
             case "drop_tombstones":
                 low, high = self._of(hosted).tombstones_through or layout.TOMBSTONE, layout.prefix_end(layout.TOMBSTONE)
                 probe.expect_range(RowRange(low, high, reads.TOMBSTONE_ROWS + 2, reads.SLICE_BYTES))
+            case "read_range" if request.read_range.verified and not (copy := self._refills.peek(hosted)).has_passed:
+                copy.expect_step(self._share.step_size(STEP_ROWS), probe)
             case "digest" | "read_range":
                 reads.expect_compared(getattr(request, kind), probe)
 

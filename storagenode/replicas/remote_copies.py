@@ -1,8 +1,8 @@
-"""Keeps the verified copies that other processes drive by their requests: those of exports and backups.
+"""Keeps the verified copies that other processes drive by their requests: those of exports, backups and refills.
 
-Such a job can vanish without notice, so a copy is forgotten once it is idle. That is always safe: each reply names its
-source, which the job compares, and a job that returns gets a new verification. These copies take no turns, since the
-processes that ask limit how many jobs they run.
+Such a job can vanish without notice, so a copy is forgotten once it is idle. That is always safe: a job that returns
+gets a new verification, and tells by the source in each reply whether that covers its earlier reads. These copies take
+no turns, since the processes that ask limit how many jobs they run.
 """
 
 from __future__ import annotations

@@ -64,12 +64,18 @@ class VerifiedCopy:
         self._hosted = hosted
         self._turns = turns
         self._items = 0
+        self._passed = b""  # the source that has last passed
         self._verification: Verification | None = None
 
     @property
     def is_lost(self) -> bool:
         """Whether the items that were read cannot be verified any more."""
         return bool(self.source) and (self._hosted.dropped or self.source != source_of(self._hosted))
+
+    @property
+    def has_passed(self) -> bool:
+        """Whether the present source has passed a verification, before or after any reads."""
+        return self._passed == source_of(self._hosted)
 
     @property
     def is_verifying(self) -> bool:
@@ -106,6 +112,7 @@ class VerifiedCopy:
             self._end_verification()
             raise
         if has_passed:
+            self._passed = source_of(self._hosted)
             self.close()
         return has_passed
 

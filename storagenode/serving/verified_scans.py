@@ -59,4 +59,4 @@ class VerifiedScans:
 
 def _verifies(query: storage_pb2.Query, copy: VerifiedCopy) -> bool:
     """Return whether the query is a recheck, or an older router's request for its first page from this source."""
-    return query.is_recheck or not (query.rereads or copy.source)
+    return query.is_recheck or not (query.rereads or copy.has_passed)

@@ -7,7 +7,7 @@ from tests.support.mutants.patches import edited
 from tests.support.mutants.registry import Mutants
 from tests.support.mutants.suites import MutantTests
 from tests.support.tiers import tiered
-from trizone.replicator.strong import store
+from trizone.replicator.strong import refill, store
 from trizone.replicator.strong.journal import OwnedJournal
 from trizone.replicator.strong.log import JournalLog
 from trizone.replicator.strong.refill import TableRefill
@@ -121,6 +121,12 @@ MUTANTS.add(
     stories.two_restored_regions_are_refilled_by_the_third,
     WRONG,
     edited(TableRefill, "donate", " or store.head.is_recovering or self._log.applied < request.base", ""),
+)
+MUTANTS.add(
+    "refill from unverified stores",
+    stories.a_refill_trusts_no_store_that_hides_items,
+    WRONG,
+    edited(refill, "_read_range", "verified=True", "verified=False"),
 )
 MUTANTS.add(
     "refill without a fence",

@@ -24,9 +24,11 @@ from tests.support.waiting import until
 from trizone.cluster.requests.call import Call
 from trizone.cluster.wire import storage_pb2
 from trizone.formats import export_writer
+from trizone.storagenode.connections.router_connection import Responder
 from trizone.storagenode.feeds.reader_loop import ReaderLoop
 from trizone.storagenode.replicas import verified_copy
 from trizone.storagenode.replicas.health import Damage
+from trizone.storagenode.serving.verified_scans import VerifiedScans
 from trizone.storagenode.state.expiry import Expiry
 from trizone.storagenode.storage.integrity.verification import Verification
 
@@ -205,6 +207,29 @@ def test_an_export_ends_although_no_leader_lasts_for_a_whole_partition(monkeypat
 
     export = HeldExport(monkeypatch)
     add = export_writer._OpenFile.add
+    run(1, story)
+
+
+def test_an_export_reads_again_after_an_older_node_has_failed_its_recheck(monkeypatch):
+    """Such a node names no source, and verifies its store before the first page too."""
+
+    def ignoring_rereads(scans, hosted, query, reply=VerifiedScans.verification_reply):
+        query.rereads = False
+        return reply(scans, hosted, query)
+
+    def without_source(responder, reply, rows, send=Responder.query):
+        reply.source, reply.stored_items = b"", 0
+        send(responder, reply, rows)
+
+    async def story(world):
+        damage_at_first_read((await filled(world, leader))[1])
+        await export.start(world)
+        await export.finish(world)
+
+    export = HeldExport(monkeypatch)
+    monkeypatch.setattr(VerifiedScans, "verification_reply", ignoring_rereads)
+    monkeypatch.setattr(Responder, "query", without_source)
+    monkeypatch.setattr("trizone.storagenode.serving.verified_scans.STEP_ROWS", 8)
     run(1, story)
 
 

@@ -5,6 +5,9 @@ a replica that has applied the base. It sends its items page by page while it go
 new as the base. Entries hold whole items, so applying those after the base makes the table exact.
 
 Only differences are written, as rows of the journal, so indexes and streams follow. Each generation begins anew.
+
+An item that a damaged store hides on either side would stay wrong for good. So each leader in both regions verifies its
+store before it gives the refill a row.
 """
 
 from __future__ import annotations
@@ -205,4 +208,4 @@ class TableRefill:
 
 
 def _read_range(keys: KeyRange) -> storage_pb2.ReadRange:
-    return storage_pb2.ReadRange(low=keys.low, high=keys.last_hash)
+    return storage_pb2.ReadRange(low=keys.low, high=keys.last_hash, verified=True)
