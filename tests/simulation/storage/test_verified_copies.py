@@ -30,6 +30,7 @@ from trizone.storagenode.replicas import verified_copy
 from trizone.storagenode.replicas.health import Damage
 from trizone.storagenode.serving.verified_scans import VerifiedScans
 from trizone.storagenode.state.expiry import Expiry
+from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.integrity.verification import Verification
 
 pytestmark = pytest.mark.extended
@@ -251,13 +252,15 @@ def test_an_older_routers_scan_is_verified_before_its_first_page_and_fails_its_r
 
 
 def test_a_backup_reads_again_if_its_source_was_compacted_in_the_same_term():
-    """The node forgets the backup's reads, so that nothing holds up the compaction."""
+    """The node forgets the backup's reads, so that nothing holds up the compaction. No count shows a stale item."""
 
     async def story(world):
         member, hosted = await filled(world, leader)
-        copier = member.node.snapshots.copier
+        copier, (key, stale) = member.node.snapshots.copier, list(hosted.store.scan(b"", b""))[3]
+        await world.write(ITEMS + 1, keys=ITEMS + 1)
+        await world.settle()
         snapshot = await copier._take(hosted)
-        hide_a_row(hosted)
+        hosted.store._on_disk().write(lambda writing: writing.put(layout.ITEM + key, stale), lambda: None)
         with patch.object(Verification, "step", return_value=False):
             started = await call(world, "CreateBackup", TableName=TABLE, BackupName="one")
             assert await until(lambda: hosted.unverified_copies, 10)
@@ -269,7 +272,8 @@ def test_a_backup_reads_again_if_its_source_was_compacted_in_the_same_term():
         arn = started["BackupDetails"]["BackupArn"]
         await call(world, "RestoreTableFromBackup", TargetTableName="copy", BackupArn=arn)
         await asyncio.sleep(15)
-        assert (await call(world, "Scan", TableName="copy"))["Count"] == ITEMS
+        items = (await call(world, "Scan", TableName="copy"))["Items"]
+        assert {item["id"]["S"]: int(item["n"]["N"]) for item in items} == world.acknowledged
 
     run(1, story)
 
