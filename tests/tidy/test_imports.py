@@ -68,7 +68,6 @@ ROUTER_INTERFACE = {"__main__", "embedding", "introspection"}
 ONLY_IN = {
     "lmdb": (
         "trizone/cluster/runtime/lmdb_build.py",
-        "trizone/cluster/runtime/lmdb_structure.py",
         "storagenode/storage/integrity/verified_reads.py",
         "storagenode/storage/lmdb_store.py",
         "storagenode/storage/lmdb_environment.py",
