@@ -49,6 +49,7 @@ class ApplyQueue:
         "_failed",
         "_store",
         "entries",
+        "gatherers",
         "held",
         "mirrors",
         "paused",
@@ -73,6 +74,8 @@ class ApplyQueue:
         """Later entries, which wait for their pages (`cold_commits.py`). Their writes have not been answered."""
         self.mirrors: list[Callable[[WriteBatch], Awaitable[None]]] = []
         """For each live copy of the store, a function that waits until the copy is ready for a held write."""
+        self.gatherers = 0
+        """How many of the mirrors want all entries held, even if their pages are in memory."""
         self.paused = False
         """Whether the store is full or broken."""
         self.refusal: StoreFull | None = None

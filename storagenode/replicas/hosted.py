@@ -461,7 +461,7 @@ class HostedReplica:
             if not isinstance(message, AppendReply):  # those leave with their batch: `step_append`
                 context.flusher.after_flush(partial(events.send, self, message))
         if effects.apply:
-            if self.store.pages.checks_due or self.applying.held:
+            if self.store.pages.checks_due or self.applying.held or self.applying.gatherers:
                 context.cold_commits.hold(self, effects.apply, self._apply)
             else:
                 self._apply(effects.apply)

@@ -100,5 +100,5 @@ def _may_compact(hosted: HostedReplica) -> bool:
     """Return whether the store may be compacted now. A split or a repair writes a new file anyway."""
     if not hosted.allows(StorePurpose.COMPACT):
         return False
-    # `observers` are running copies of the store, as for a split.
-    return not hosted.partition.observers and hosted.partition.split is None
+    # `observers` are running copies of the store, as for a split. The others forbid the swap.
+    return not (hosted.partition.observers or hosted.unverified_copies) and hosted.partition.split is None

@@ -44,6 +44,7 @@ from trizone.storagenode.storage.snapshot_folder import Snapshot, SnapshotCorrup
 from trizone.storagenode.storage.snapshot_manifest import Manifest
 from trizone.storagenode.storage.store import (
     SYNC_BYTES,
+    Applied,
     Restoration,
     Staged,
     Store,
@@ -205,11 +206,7 @@ class SnapshotCopier:
     async def _write_snapshot(self, hosted: HostedReplica, copy: StoreCopy) -> Manifest:
         """Write `copy` to the snapshot folder and return its manifest. After an error, remove the partial files."""
         applied, encrypted = copy.applied, hosted.store.encrypted
-        membership = hosted.replica.membership_at(applied.position)
-        partition, replica = hosted.partition_id, hosted.replica.replica
-        manifest = Manifest(
-            partition, replica, applied.position, applied.epoch, membership.version, membership.encode(), 0, ()
-        )
+        partition, replica, manifest = hosted.partition_id, hosted.replica.replica, manifest_of(hosted, applied)
         verifies = self._reads_rows(hosted)
         frozen = _frozen_walk(hosted) if verifies else contextlib.nullcontext()
         with frozen as walk:  # before any `await`, so that it sees the state of `copy`
@@ -223,9 +220,7 @@ class SnapshotCopier:
                 await chunks.advance()
                 if chunks.error:
                     raise chunks.error
-                return await self._executor.run(
-                    partial(writer.finish, replace(manifest, encrypted=encrypted, row_bytes=copy.row_bytes))
-                )
+                return await self._executor.run(partial(writer.finish, replace(manifest, row_bytes=copy.row_bytes)))
             except Exception:
                 with contextlib.suppress(OSError):
                     await self._executor.run(writer.abort)
@@ -294,25 +289,25 @@ class SnapshotCopier:
         restoration = await self._executor.run(
             partial(self._stores.restore, hosted.partition_id, hosted.replica.replica)
         )
-        try:
+        with discarding_on_error(restoration):
             with contextlib.closing(await self._executor.run(partial(self._folder.read, snapshot))) as reader:
                 async with read_ahead(self._decoded(reader, restoration)) as writes:
                     async for write in writes:
                         await self._executor.run(write)
-            store = await self._executor.run(restoration.open)
-            store.keys = hosted.store.keys
-            if (row := store.row(layout.ENCRYPTION_KEY)) is not None:
-                store.keys.learn_stored(row)
-                hosted.lock_if_keyless()
+            store = await self.open_restored(hosted, restoration)
             with contextlib.suppress(StoreLocked):  # its chunks were checked, and the scrub checks its rows later
                 if verifies:
                     await require_whole(store, self._executor, hosted.pages, self.pace.take)
             return Staged(restoration, store)
-        except BaseException as error:  # including cancellation: a store left open cannot be recreated
-            restoration.discard()
-            if isinstance(error, DAMAGE) and not is_system_call_error(error):
-                raise RowsDamaged(str(error)) from error
-            raise
+
+    async def open_restored(self, hosted: HostedReplica, restoration: Restoration) -> Store:
+        """Open a store that is fully written, and have the replica learn its encryption keys. Raises StoreError."""
+        store = await self._executor.run(restoration.open)
+        store.keys = hosted.store.keys
+        if (row := store.row(layout.ENCRYPTION_KEY)) is not None:
+            store.keys.learn_stored(row)
+            hosted.lock_if_keyless()
+        return store
 
     async def _decoded(self, reader: SnapshotReader, restoration: Restoration) -> AsyncIterator[Callable[[], None]]:
         """Yield the function that writes each chunk of a snapshot, at the node's rate limit."""
@@ -376,11 +371,30 @@ class SnapshotCopier:
                 return
 
 
+def manifest_of(hosted: HostedReplica, applied: Applied) -> Manifest:
+    """Return the manifest for a copy of the replica's store that has applied so much, as yet without its data."""
+    membership = hosted.replica.membership_at(applied.position)
+    state = applied.position, applied.epoch, membership.version, membership.encode()
+    return Manifest(hosted.partition_id, hosted.replica.replica, *state, 0, (), encrypted=hosted.store.encrypted)
+
+
 def _is_excused(hosted: HostedReplica, message: str, error: Exception) -> bool:
     """Return whether a drop explains the error, since it closes the store. Otherwise log it."""
     if not hosted.dropped:
         _log.error(message, hosted.partition_id, error)
     return hosted.dropped
+
+
+@contextlib.contextmanager
+def discarding_on_error(restoration: Restoration) -> Iterator[None]:
+    """Discard the new store if the block fails, and raise RowsDamaged for damage in it."""
+    try:
+        yield
+    except BaseException as error:  # including cancellation: a store left open cannot be recreated
+        restoration.discard()
+        if isinstance(error, DAMAGE) and not is_system_call_error(error):
+            raise RowsDamaged(str(error)) from error
+        raise
 
 
 @contextlib.contextmanager

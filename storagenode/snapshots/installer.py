@@ -6,7 +6,8 @@ keys), which choose the source themselves. The sending side is `source`. It answ
 is making a snapshot), PACED (ask again, usually because of its rate limit) or NONE (it has none and will make none).
 
 The download first becomes a local snapshot. Then the log records it, and only then is the store replaced. This order
-makes a crash at any point recoverable.
+makes a crash at any point recoverable. A large replica sends its store's file instead of a snapshot, from which
+`downloads.py` writes the snapshot and the new store together.
 
 A replica's `health.is_damaged` means that its store must be replaced. Its own snapshots may still be intact, and then
 stay until the new one is in place. Only if `health.snapshot_is_useless` (the snapshot is corrupt, or the replica has
@@ -18,7 +19,8 @@ from __future__ import annotations
 import asyncio
 import errno
 import logging
-from collections.abc import Callable
+from collections.abc import AsyncIterator, Callable
+from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
 from enum import Enum, auto
 from functools import partial
@@ -27,9 +29,10 @@ from typing import Final
 
 from trizone.cluster.net.envelope import Envelope
 from trizone.cluster.net.transport import TransportError
+from trizone.cluster.runtime.tasks import start
 from trizone.cluster.wire import node_pb2, replication_pb2
 from trizone.dynamo.backoff import Backoff
-from trizone.storagenode.core.store_errors import is_out_of_space
+from trizone.storagenode.core.store_errors import StoreLocked, is_out_of_space
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.incidents import ReplicaWork
 from trizone.storagenode.replicas.node_parts import NodeParts
@@ -38,13 +41,17 @@ from trizone.storagenode.replicas.replacing.replacer import Replacement, has_roo
 from trizone.storagenode.replicas.replacing.sources import Offers, choose_sources
 from trizone.storagenode.snapshots.copier import SnapshotCopier
 from trizone.storagenode.snapshots.download_progress import DownloadProgress
+from trizone.storagenode.snapshots.downloads import Download, FileDownload
+from trizone.storagenode.snapshots.file_source import PIECES_MAX, charged_bytes
 from trizone.storagenode.snapshots.source import METHOD
 from trizone.storagenode.snapshots.walking import RowsDamaged
-from trizone.storagenode.storage.snapshot_folder import Snapshot, SnapshotCorrupt, SnapshotWriter
-from trizone.storagenode.storage.snapshot_manifest import Manifest, decode_manifest, encode_manifest
+from trizone.storagenode.storage.snapshot_folder import Snapshot, SnapshotCorrupt
+from trizone.storagenode.storage.snapshot_manifest import Manifest, decode_manifest
 from trizone.storagenode.storage.store import Staged, StoreError
 
 CALL_TIMEOUT_S: Final = 5.0
+QUICK_CALL_S: Final = 0.5
+"""After a slower call, the next one asks for a single piece of a file."""
 POLL_INTERVAL_S: Final = 0.5
 """Retry interval while the source is unreachable or has no snapshot yet."""
 KEEP_ALIVE_INTERVAL_S: Final = 4.0
@@ -93,6 +100,12 @@ class _Fetch:
     asked_node: int = 0
     is_receiving: bool = False
     """Whether the last call made progress. Another source would begin the download again."""
+    file_node: int = 0
+    """The node whose pinned file is arriving. It stays the source if another replica becomes the leader."""
+    file_position: int = 0
+    pieces: int = 1
+    """How many pieces of a file to ask for, which follows the speed of the link. With 0, only a snapshot will do."""
+    download: Download | None = None
     reserved_bytes: int = 0
     is_superseded: bool = False
     """Whether a `mend` waits for this one to end."""
@@ -101,23 +114,11 @@ class _Fetch:
     ended: asyncio.Event = field(default_factory=asyncio.Event)
 
 
-class _Incoming:
-    """A snapshot that is being fetched."""
-
-    def __init__(self, manifest: Manifest, encoded: bytes, writer: SnapshotWriter) -> None:
-        self.manifest = manifest
-        self.encoded = encoded  # the manifest as received; each request names the snapshot by it
-        self.writer = writer
-
-    @property
-    def is_complete(self) -> bool:
-        return self.writer.chunks == self.manifest.chunks
-
-
 class Installer:
     """Runs a node's snapshot fetches: one per partition, and at most `FETCHES_MAX` at a time."""
 
     def __init__(self, parts: NodeParts, copier: SnapshotCopier) -> None:
+        self._parts = parts
         self._clock = parts.clock
         self._level = parts.level
         self._transport = parts.transport
@@ -230,17 +231,41 @@ class Installer:
             if (snapshot := await self._fetch(hosted, fetch)) is None:
                 return
             fetch.progress.installing()
-            try:
-                await self._put_in_place(hosted, snapshot)
-            except RowsDamaged:  # its source would otherwise offer it again and again
-                manifest = snapshot.manifest
-                report = _Request(manifest=encode_manifest(manifest), chunk=manifest.chunks, damaged=True)
+            async with self._keeping_log(hosted, fetch):
+                await self._put_in_place(hosted, fetch, snapshot)
+        except RowsDamaged:  # its source would otherwise offer it again and again
+            if (download := fetch.download) is not None:
+                report = _Request(manifest=download.encoded, file=download.file, chunk=download.chunks, damaged=True)
                 await self._call(hosted, fetch.asked_node, report)
-                raise
+            raise
+        except asyncio.CancelledError:
+            if (download := fetch.download) is not None:
+                fetch.download = None
+                download.close()
+            raise
         finally:
             del self._running[hosted.partition_id]
             hosted.stop_awaiting(Cause.PEER)
             fetch.reserved_bytes = 0
+            if (download := fetch.download) is not None:
+                fetch.download = None
+                await download.discard()
+
+    @asynccontextmanager
+    async def _keeping_log(self, hosted: HostedReplica, fetch: _Fetch) -> AsyncIterator[None]:
+        """Tell the source of a file that it has arrived, and that its log is still needed, until the block ends."""
+        download = fetch.download
+
+        async def keep_alive() -> None:
+            while download is not None and download.file:
+                await self._call(hosted, fetch.asked_node, download.keep_alive())
+                await asyncio.sleep(KEEP_ALIVE_INTERVAL_S)
+
+        task = start(keep_alive)
+        try:
+            yield
+        finally:
+            task.cancel()
 
     async def _pause(self, hosted: HostedReplica, fetch: _Fetch, seconds: float) -> None:
         """Wait for `seconds`, or until the replica is dropped, a `mend` waits, or a full disk has space again."""
@@ -258,16 +283,18 @@ class Installer:
 
         Returns None if none is wanted any more, the source is unknown, or the fetch was given up.
         """
-        incoming: _Incoming | None = None
+        incoming: Download | None = None
         empty_calls = 0
         answered_at = -inf
         try:
             while self._source_of(hosted, fetch):
                 asked_at = self._clock.boottime()
-                chunk = 0 if incoming is None else incoming.writer.chunks
+                chunk = 0 if incoming is None else incoming.chunks
                 if (reply := await self._request_chunk(hosted, fetch, incoming, chunk)) is not None:
                     answered_at = asked_at
                 fetch.is_receiving = reply is not None and reply.state in (_Reply.CHUNK, _Reply.PACED)
+                if not fetch.is_receiving:
+                    fetch.file_node = 0
                 if reply is None or reply.state != _Reply.CHUNK:
                     empty_calls = 0 if fetch.is_receiving else empty_calls + 1
                     may_resume = incoming is not None and self._clock.boottime() - answered_at < SILENCE_MAX_S
@@ -279,22 +306,19 @@ class Installer:
                     continue
                 empty_calls = 0
                 if reply.manifest:  # the first chunk, or the source has switched to another snapshot
-                    incoming = await self._begin(hosted, fetch, reply.manifest, incoming)
+                    incoming = await self._begin(hosted, fetch, reply)
                 if incoming is not None:
                     await self._store_chunk(hosted, fetch, incoming, reply)
                     if incoming.is_complete:
-                        manifest = await self._executor.run(partial(incoming.writer.finish, incoming.manifest))
-                        return self._folder.add(hosted.replica.replica, manifest)
+                        return self._folder.add(hosted.replica.replica, await incoming.finish())
             if incoming is not None:
-                await self._executor.run(incoming.writer.abort)
-        except OSError:
+                await incoming.discard()
+        except (OSError, RowsDamaged):
             if incoming is not None:
-                await self._executor.run(incoming.writer.abort)
+                await incoming.discard()
             raise
         finally:
-            fetch.is_receiving = False
-            if incoming is not None:
-                incoming.writer.close()
+            fetch.is_receiving, fetch.file_node = False, 0
         return None
 
     def _reason_to_give_up(
@@ -319,6 +343,8 @@ class Installer:
         replica = hosted.replica
         if hosted.dropped or replica.wanted_snapshot is None or hosted.store_state.is_postponed:
             return 0
+        if fetch.file_node and fetch.file_position >= replica.wanted_snapshot:
+            return fetch.file_node
         needs_any = replica.lacks_state and not hosted.health.is_damaged  # a repair asks each peer itself
         offers = Offers(
             has_parent=not hosted.store_state.is_fetching and fetch.has_parent(),  # a download that has begun goes on
@@ -330,7 +356,7 @@ class Installer:
         return hosted.node_of(source) if isinstance(source, int) else 0
 
     async def _request_chunk(
-        self, hosted: HostedReplica, fetch: _Fetch, incoming: _Incoming | None, chunk: int
+        self, hosted: HostedReplica, fetch: _Fetch, incoming: Download | None, chunk: int
     ) -> _Reply | None:
         """Ask the source for the chunk with this number. Return None if the call fails."""
         node = fetch.asked_node = self._source_of(hosted, fetch)
@@ -345,12 +371,18 @@ class Installer:
             position=position,
             manifest=b"" if incoming is None else incoming.encoded,
             chunk=chunk,
+            file=0 if incoming is None else incoming.file,
+            pieces=0 if hosted.store.keys.missing else fetch.pieces,  # nobody has verified the rows of a file
             commit=commit,
             commit_epoch=hosted.replica.epoch_at(commit),
             epoch=hosted.replica.epoch,
             only_if_serving=bool(fetch.named) and hosted.is_halted and not hosted.needs_repair,
         )
+        asked_at = self._clock.boottime()
         reply = await self._call(hosted, node, request)
+        if fetch.pieces and (reply is None or reply.pieces):
+            is_quick = reply is not None and self._clock.boottime() - asked_at < QUICK_CALL_S
+            fetch.pieces = min(2 * fetch.pieces, PIECES_MAX) if is_quick else 1
         if reply is not None and reply.state in (_Reply.PREPARING, _Reply.PACED):
             fetch.progress.waited(self._clock.boottime())
         return reply
@@ -373,17 +405,16 @@ class Installer:
         self._unanswered_at.pop(node, None)
         return _Reply.FromString(answer)
 
-    async def _begin(
-        self, hosted: HostedReplica, fetch: _Fetch, encoded: bytes, previous: _Incoming | None
-    ) -> _Incoming | None:
-        """Start downloading the snapshot whose manifest is `encoded`, and abort the `previous` download.
+    async def _begin(self, hosted: HostedReplica, fetch: _Fetch, reply: _Reply) -> Download | None:
+        """Start downloading the snapshot or file that the reply offers, and discard the previous download.
 
         Returns None if the offered snapshot is of no use; `_fetch` then asks again at once, with the position that is
         needed by now. Raises OSError if it does not fit.
         """
-        if previous is not None:
-            await self._executor.run(previous.writer.abort)
-        manifest, wanted = decode_manifest(encoded), hosted.replica.wanted_snapshot
+        if (previous := fetch.download) is not None:
+            fetch.download, fetch.file_node = None, 0
+            await previous.discard()
+        manifest, wanted = decode_manifest(reply.manifest), hosted.replica.wanted_snapshot
         if manifest is None or wanted is None or manifest.position < wanted:
             return None
         if manifest.partition != hosted.partition_id or not await self._make_room(hosted, fetch, manifest):
@@ -398,7 +429,9 @@ class Installer:
             )
         )
         fetch.progress.began(manifest.size, self._clock.boottime())
-        return _Incoming(manifest, encoded, writer)
+        kind = FileDownload if reply.file else Download
+        fetch.download = kind(self._parts, self._copier, hosted, reply, manifest, writer)
+        return fetch.download
 
     async def _make_room(self, hosted: HostedReplica, fetch: _Fetch, manifest: Manifest) -> bool:
         """Reserve space for a download, and delete useless snapshots in its way. Return whether it is still wanted.
@@ -438,30 +471,34 @@ class Installer:
         kept = -1 if own is None or not health.is_damaged or health.snapshot_is_useless else own.position
         return max(hosted.replica.wanted_snapshot or 0, kept + 1)
 
-    async def _store_chunk(self, hosted: HostedReplica, fetch: _Fetch, incoming: _Incoming, reply: _Reply) -> None:
+    async def _store_chunk(self, hosted: HostedReplica, fetch: _Fetch, incoming: Download, reply: _Reply) -> None:
         """Store the chunk if it is the expected one and intact. Otherwise it is requested again."""
-        number = incoming.writer.chunks
-        if reply.chunk != number or not incoming.manifest.is_chunk(number, reply.data):
-            await asyncio.sleep(POLL_INTERVAL_S)
-            return
         if reply.busy:
             self._level.note_loaded_source()
-        await self._executor.run(partial(incoming.writer.write, reply.data, self._copier.sync_bytes))
-        self.fetched_bytes += len(reply.data)
-        fetch.progress.received(len(reply.data), self._clock.boottime())
-        delay = self._copier.pace.charge(len(reply.data))
+        if not (size := await incoming.store(reply)):
+            await asyncio.sleep(POLL_INTERVAL_S)
+            return
+        if incoming.file:
+            fetch.file_node, fetch.file_position = fetch.asked_node, incoming.manifest.position
+        self.fetched_bytes += len(reply.data) + sum(map(len, reply.pieces))
+        fetch.progress.received(size, self._clock.boottime())
+        pace = self._copier.pace
+        delay = pace.charge(len(reply.data) + charged_bytes(pace, len(reply.pieces), hurries=reply.hurries))
         while delay > KEEP_ALIVE_INTERVAL_S:
             await asyncio.sleep(KEEP_ALIVE_INTERVAL_S)
             delay -= KEEP_ALIVE_INTERVAL_S
             fetch.progress.waited(self._clock.boottime())
             if not self._source_of(hosted, fetch):
                 return
-            await self._request_chunk(hosted, fetch, incoming, incoming.manifest.chunks)  # past the end: no data
+            if incoming.file:
+                await self._call(hosted, fetch.asked_node, incoming.keep_alive())
+            else:
+                await self._request_chunk(hosted, fetch, incoming, incoming.manifest.chunks)  # past the end: no data
         await asyncio.sleep(delay)
 
     # --- installing ---
 
-    async def _put_in_place(self, hosted: HostedReplica, snapshot: Snapshot) -> None:
+    async def _put_in_place(self, hosted: HostedReplica, fetch: _Fetch, snapshot: Snapshot) -> None:
         """Make a downloaded snapshot the replica's state: build its store, record it in the log, and swap it in.
 
         The snapshot is deleted if its store cannot be built, or is no longer wanted once it is.
@@ -471,7 +508,7 @@ class Installer:
             self.installed += 1
             _log.info("partition %d is at position %d by a snapshot", hosted.partition_id, snapshot.position)
 
-        build, is_wanted = partial(self._build_store, hosted, snapshot), partial(_is_wanted, hosted, snapshot)
+        build, is_wanted = partial(self._build_store, hosted, fetch, snapshot), partial(_is_wanted, hosted, snapshot)
         replacement = Replacement(Cause.PEER, build, is_wanted, manifest=snapshot.manifest, on_resumed=count)
         try:
             is_installed = await self._replacer.replace(hosted, replacement)
@@ -480,13 +517,16 @@ class Installer:
             raise
         await self._executor.run(partial(self._folder.remove_older if is_installed else self._folder.remove, snapshot))
 
-    async def _build_store(self, hosted: HostedReplica, snapshot: Snapshot) -> Staged:
+    async def _build_store(self, hosted: HostedReplica, fetch: _Fetch, snapshot: Snapshot) -> Staged:
         """Build and verify a store. Raises SnapshotCorrupt, RowsDamaged, and OSError for all that proves no damage."""
+        assert fetch.download is not None
         try:
-            return await self._copier.restore(hosted, snapshot)
+            return await fetch.download.build(snapshot)
         except (SnapshotCorrupt, RowsDamaged, OSError):
             raise
         except StoreError as error:
+            if isinstance(error, StoreLocked):  # the file's rows cannot be verified here
+                fetch.pieces = 0
             raise OSError(f"its store could not be built: {error}") from error
         except Exception as error:
             hosted.contain(ReplicaWork.REBUILD, error)

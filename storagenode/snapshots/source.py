@@ -9,6 +9,8 @@ snapshot that it has begun to fetch, if any, and the next chunk. The reply is on
 - NONE: this replica has nothing to send.
 
 An open transfer *pins* the log: the `trimmer` keeps the entries after the snapshot, which the peer needs next.
+
+A large replica sends its store's file instead, if the peer understands that (`file_source.py`).
 """
 
 from __future__ import annotations
@@ -31,6 +33,7 @@ from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.replicas.peers import replica_on
 from trizone.storagenode.replicas.states import StorePurpose
 from trizone.storagenode.snapshots.copier import SnapshotCopier
+from trizone.storagenode.snapshots.file_source import FileSender, charged_bytes
 from trizone.storagenode.snapshots.keeper import SnapshotKeeper
 from trizone.storagenode.snapshots.trimmer import LogTrimmer
 from trizone.storagenode.state.commands.indexes import encode_read
@@ -86,6 +89,7 @@ class SnapshotSource:
         self._paced_until: dict[int, float] = {}  # in boot time, by the node that fetches
         self._renewed_at: dict[int, float] = parts.replicas.notes()  # when a follower last waited for a newer one
         self._suspects: set[Snapshot] = set()  # reported as damaged, and being checked
+        self._files = FileSender(parts, copier.pace, trimmer, self._time)
         self.sent_bytes = 0
 
     async def run(self) -> None:
@@ -103,19 +107,21 @@ class SnapshotSource:
         if hosted is None or not meant or hosted.replica.log_only:
             return _Reply(state=_Reply.NONE).SerializeToString()
         self._learn_from(hosted, request)
-        if request.damaged or not self._can_supply(hosted, request):
+        if request.damaged or (request.file and not request.pieces) or not self._can_supply(hosted, request):
             return _Reply(state=_Reply.NONE).SerializeToString()
-        reply = await self._answer(hosted, request)
-        if reply.state == _Reply.PREPARING:
+        if self._sends_file(hosted, request):
+            reply = await self._answer_with_file(hosted, request)
+        elif (reply := await self._answer(hosted, request)).state == _Reply.PREPARING:
             await self._keeper.wait_for(hosted, PREPARE_SECONDS)
             if not (self._keeper.is_wanted(hosted) or hosted.dropped) and self._newest(hosted, request) is not None:
                 reply = await self._answer(hosted, request)
         if request.only_if_serving and not hosted.may_serve:  # it has halted meanwhile
             reply = _Reply(state=_Reply.NONE)
-        if reply.data:
+        if reply.state == _Reply.CHUNK:
             reply.busy = self._level.slows(NodeJob.SNAPSHOTS, counts_source=False)
-            self.sent_bytes += len(reply.data)
-            delay = self._copier.pace.charge(len(reply.data))
+            self.sent_bytes += len(reply.data) + sum(map(len, reply.pieces))
+            pace = self._copier.pace
+            delay = pace.charge(len(reply.data) + charged_bytes(pace, len(reply.pieces), hurries=reply.hurries))
             if delay > HOLD_SECONDS:
                 self._paced_until[request.from_node] = self._clock.boottime() + delay
             await asyncio.sleep(min(delay, HOLD_SECONDS))
@@ -127,7 +133,9 @@ class SnapshotSource:
         if request.commit:
             now = self._clock.boottime()
             hosted.perform(replica.snapshots.peer_committed(request.commit, request.commit_epoch, request.epoch, now))
-        if request.damaged:
+        if request.file:
+            self._files.learn_from(hosted, request)
+        elif request.damaged:
             self._close(hosted.partition_id)
             newest = self._folder.newest(hosted.partition_id, replica.replica)
             if newest and newest not in self._suspects and encode_manifest(newest.manifest) == request.manifest:
@@ -151,24 +159,32 @@ class SnapshotSource:
             return hosted.allows(StorePurpose.INTACT_SNAPSHOT) and request.position <= hosted.store.applied().position
         return not hosted.needs_snapshot  # two such replicas must not wait for each other
 
+    def _sends_file(self, hosted: HostedReplica, request: replication_pb2.SnapshotRequest) -> bool:
+        """Return whether the store's file is to be sent. A snapshot that the peer has begun to fetch goes on."""
+        sending = self._sending.get(request.partition)
+        return (sending is None or sending.manifest != request.manifest) and self._files.sends_file(hosted, request)
+
+    async def _answer_with_file(self, hosted: HostedReplica, request: replication_pb2.SnapshotRequest) -> _Reply:
+        if self._is_paced(request):
+            return _Reply(state=_Reply.PACED)
+        if (reply := await self._files.answer(hosted, request)).state == _Reply.PREPARING:
+            _reach_position(hosted, request.position)
+        return reply
+
+    def _is_paced(self, request: replication_pb2.SnapshotRequest) -> bool:
+        return self._clock.boottime() < self._paced_until.get(request.from_node, -inf)
+
     async def _answer(self, hosted: HostedReplica, request: replication_pb2.SnapshotRequest) -> _Reply:
         """Return the next chunk, opening a transfer if needed. Ask for a new snapshot if none is usable."""
         sending = self._sending.get(request.partition)
         if sending is None or sending.manifest != request.manifest:
             sending = await self._begin(hosted, request)
             if sending is None:
-                if (
-                    hosted.serving
-                    and hosted.splitting.held is None
-                    and request.position == hosted.proposals.next_position
-                ):
-                    # An idle partition would never reach that position, so log an entry that changes nothing.
-                    # `held` is set while a split closes the partition.
-                    hosted.propose(encode_read({}))
+                _reach_position(hosted, request.position)
                 self._keeper.want(hosted)
                 return _Reply(state=_Reply.PREPARING)
         sending.asked_at = self._time.now()
-        if self._clock.boottime() < self._paced_until.get(request.from_node, -inf):
+        if self._is_paced(request):
             return _Reply(state=_Reply.PACED)
         restarted = sending.manifest != request.manifest
         chunk = 0 if restarted else request.chunk
@@ -244,6 +260,7 @@ class SnapshotSource:
         timeout_s = IDLE_FULL_SECONDS if self._trimmer.is_urgent() else IDLE_SECONDS
         for partition in [p for p, sending in self._sending.items() if now - sending.asked_at > timeout_s]:
             self._close(partition)
+        self._files.close_idle(timeout_s)
 
     def _close(self, partition: int) -> None:
         self._trimmer.unpin(partition)
@@ -253,6 +270,13 @@ class SnapshotSource:
         if (sending := self._sending.pop(partition, None)) is not None:
             with contextlib.suppress(OSError):
                 sending.reader.close()
+
+
+def _reach_position(hosted: HostedReplica, position: int) -> None:
+    """Log an entry that changes nothing if this position comes next, since an idle partition would never reach it."""
+    is_being_sealed = hosted.splitting.held is not None
+    if hosted.serving and not is_being_sealed and position == hosted.proposals.next_position:
+        hosted.propose(encode_read({}))
 
 
 def _has_logged(hosted: HostedReplica, node: int, position: int) -> bool:

@@ -50,6 +50,7 @@ class LogTrimmer:
         """
         self.sending: dict[int, SentSnapshot] = {}
         """Partition → its snapshot that followers are fetching, or have just fetched."""
+        self._files: dict[int, dict[int, int]] = {}  # partition → node → the position of the file that it is fetching
         self._adapt_bound(sys.maxsize, 0, sys.maxsize)  # nothing is measured yet
 
     def pin(self, partition: int, position: int, node: int) -> None:
@@ -60,6 +61,24 @@ class LogTrimmer:
     def unpin(self, partition: int) -> None:
         """Stop keeping entries for the partition's snapshot transfer, which has ended."""
         self.sending.pop(partition, None)
+
+    def pin_for_file(self, partition: int, node: int, position: int) -> None:
+        """Keep the partition's entries after the pinned file that is being sent to this node."""
+        self._files.setdefault(partition, {})[node] = position
+
+    def unpin_for_file(self, partition: int, node: int) -> None:
+        """Stop keeping entries for a file's transfer, which has ended."""
+        del self._files[partition][node]
+        if not self._files[partition]:
+            del self._files[partition]
+
+    def _sent(self, partition: int) -> SentSnapshot | None:
+        """Return the oldest state of the partition that is being sent in either form, with all receivers."""
+        sent, files = self.sending.get(partition), self._files.get(partition)
+        if files is None:
+            return sent
+        position, nodes = sent or (sys.maxsize, frozenset())
+        return SentSnapshot(min(position, *files.values()), nodes.union(files))
 
     def refresh(self) -> None:
         """Record which segments are full and what log replicas no longer need, then trim."""
@@ -132,7 +151,7 @@ class LogTrimmer:
             if hosted is None:  # it is being opened or dropped
                 needed = log.snapshot_position(partition) + 1
             else:
-                needed = first_needed(hosted, log, self.sending.get(partition), keeps_for)
+                needed = first_needed(hosted, log, self._sent(partition), keeps_for)
             segment = log.segment_needed(partition, needed)
             floor = floor if segment is None else min(floor, segment)
             own = needed if hosted is None else first_needed(hosted, log, None, None)

@@ -43,6 +43,7 @@ from trizone.storagenode.storage.lmdb_copy import LmdbCopy
 from trizone.storagenode.storage.lmdb_environment import Environment
 from trizone.storagenode.storage.map_size import FIRST_MAP_BYTES
 from trizone.storagenode.storage.memory_environment import MemoryEnvironment
+from trizone.storagenode.storage.pinned_file import PinnedFile
 from trizone.storagenode.storage.row_sums import (
     ALL,
     Moved,
@@ -376,6 +377,10 @@ class LmdbStore:
     def copy(self, *, packed: bool = False) -> LmdbCopy:
         """Start a point-in-time copy. Its read transaction lasts until it is closed, so the file may grow meanwhile."""
         return self._on_disk().copy(layout.decode_applied(self.row(layout.APPLIED_KEY)), packed=packed)
+
+    def pin(self) -> PinnedFile:
+        """Pin the present state of the file, so that it can be sent as it lies there."""
+        return self._on_disk().pin_file(layout.decode_applied(self.row(layout.APPLIED_KEY)))
 
     def swap(self, other: LmdbStore, file: str) -> None:
         """Exchange contents with `other`, whose file was renamed to `file`. The other store may then only be closed."""

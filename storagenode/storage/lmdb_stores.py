@@ -85,6 +85,11 @@ class LmdbStores:
         self._disk.make_directory(self._staging)
         return self._restoration(partition, replica, f"{self._staging}/{partition:016x}-{replica:016x}.mdb")
 
+    def receive(self, partition: int, replica: int) -> LmdbRestoration:
+        """Start building a store under a third name, for a download, which waits for neither of the others."""
+        self._disk.make_directory(self._staging)
+        return self._restoration(partition, replica, f"{self._staging}/{partition:016x}-{replica:016x}-received.mdb")
+
     def structural_damage(self, partition: int, replica: int) -> str:
         """The first fault in a closed store's pages, or empty."""
         return structural_damage(self._path(partition, replica))

@@ -109,6 +109,10 @@ class SnapshotWriter:
         self._checksums.append(crc32(chunk))
         self._size += len(chunk)
 
+    def read_at(self, offset: int, size: int) -> bytes:
+        """Return a part of what is written. Raises OSError."""
+        return self._file.read_at(offset, size)
+
     def finish(self, manifest: Manifest) -> Manifest:
         """Complete the snapshot by writing `manifest` with the data's size and checksums. Raises OSError."""
         made = replace(manifest, size=self._size, checksums=tuple(self._checksums))

@@ -296,6 +296,10 @@ class Stores(Protocol):
         """As `restore`, for a replica that need not exist yet. It may run beside a restoration of the same replica."""
         ...
 
+    def receive(self, partition: int, replica: int) -> Restoration:
+        """As `restore`, for a peer's file while it arrives. It may run beside both of the others."""
+        ...
+
     def structural_damage(self, partition: int, replica: int) -> str:
         """The first fault in a closed store's pages, which could crash the process; or empty. Raises OSError."""
         ...

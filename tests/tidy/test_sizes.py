@@ -15,6 +15,7 @@ LARGE_CLASSES = {
     "trizone/api/partiql/build.py:_Builder": "the parser calls one method for each rule of the grammar",
     "storagenode/log/node_log.py:NodeLog": "each kind of record has its methods, and all share one order on disk",
     "storagenode/replicas/hosted.py:HostedReplica": "the one shell that performs a replica's effects",
+    "storagenode/storage/lmdb_store.py:LmdbStore": "it implements the interface of stores, and can pin its file",
     "trizone/faults.py:Faults": "a public interface with one method for each kind of fault",
     "trizone/replication/leadership.py:Leadership": "lease, hand-over and progress begin and end with one epoch",
     "trizone/replication/replica.py:Replica": "the core's interface: its events, and read-only views of its state",

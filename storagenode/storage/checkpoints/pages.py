@@ -59,13 +59,20 @@ def read_meta(file: File, page_bytes: int, transaction: int) -> bytes:
 
 
 def write_metas(file: File, data: bytes) -> None:
-    """Make both meta pages name this state. LMDB expects even ids in the first and odd ones in the second."""
-    meta = Meta.decode(data)
+    """Make both meta pages name this state."""
+    for number, page in meta_pages(data).items():
+        file.write_at(number * len(page), page)
+
+
+def meta_pages(data: bytes) -> dict[int, bytes]:
+    """Return both meta pages for this state, by number. LMDB expects an even id in the first, and an odd one next."""
+    meta, pages = Meta.decode(data), {}
     for transaction in (meta.transaction - 1, meta.transaction):
         number = transaction % META_PAGES
         # The data begins with its page number and ends with its transaction id. Replace both.
         page = _NUMBER.pack(number) + data[_NUMBER.size : -_NUMBER.size] + _NUMBER.pack(transaction)
-        file.write_at(number * meta.page_bytes, page.ljust(meta.page_bytes, b"\0"))
+        pages[number] = page.ljust(meta.page_bytes, b"\0")
+    return pages
 
 
 def read_roots(file: File, meta: Meta) -> bytes:

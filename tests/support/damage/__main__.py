@@ -7,10 +7,11 @@ from collections import Counter
 from pathlib import Path
 from random import Random
 
-from tests.support.damage import logs, pages
+from tests.support.damage import logs, pages, transfers
 from tests.support.damage.stores import StoreTrials
 
 COLUMNS = ("harmless", "repaired", "repaired after a crash", "waiting", "wrong until scrub", "wrong")
+KINDS = (StoreTrials, pages.DAMAGES), (logs.LogTrials, logs.DAMAGES), (transfers.TransferTrials, transfers.DAMAGES)
 
 
 def main():
@@ -19,7 +20,8 @@ def main():
     parser.add_argument("--json", action="store_true")
     arguments, table = parser.parse_args(), {}
     with tempfile.TemporaryDirectory() as folder:
-        for trials, damages in (StoreTrials(Path(folder)), pages.DAMAGES), (logs.LogTrials(Path(folder)), logs.DAMAGES):
+        for kind, damages in KINDS:
+            trials = kind(Path(folder))
             for damage in damages:
                 table[damage] = Counter(trials.outcome(damage, Random(f"{damage} {n}")) for n in range(arguments.each))
     if arguments.json:

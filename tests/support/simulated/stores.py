@@ -67,7 +67,7 @@ class MemoryStores:
         """Start restoring a store from a copy."""
         return MemoryRestoration()
 
-    stage = restore
+    stage = receive = restore
 
     def structural_damage(self, _partition: int, _replica: int) -> str:
         """There are no pages."""

@@ -12,6 +12,7 @@ import os
 import resource
 from abc import ABC, abstractmethod
 from collections.abc import Sequence
+from itertools import groupby
 from typing import Final
 
 from trizone.cluster.system.call_filter import allows_mincore
@@ -48,7 +49,7 @@ def thread_page_faults() -> int:
 class CachedFile(ABC):
     """A file, seen as pages of `page_bytes`. It is closed with its last reference. All methods raise OSError.
 
-    Only `load` may run in other threads.
+    Only `load` may run in several threads at once.
     """
 
     _descriptor = -1
@@ -80,6 +81,17 @@ class CachedFile(ABC):
             # Once the last has come, most others have too. Asking is cheaper than passing the interpreter's lock on.
             if len(extent) > 1 or not self._has_come(extent.start * size):
                 os.pread(self._descriptor, len(extent) * size, extent.start * size)
+
+    def read_once(self, offset: int, size: int) -> bytes:
+        """Read some bytes. The pages that come from the disk for that do not stay in memory, to displace no others."""
+        page_bytes = self.page_bytes
+        absent = self.absent(offset // page_bytes, -(-(offset % page_bytes + size) // page_bytes))
+        data = os.pread(self._descriptor, size, offset)
+        for _, run in groupby(enumerate(absent), lambda each: each[1] - each[0]):
+            first, *others = (number for _, number in run)
+            length = (1 + len(others)) * page_bytes
+            os.posix_fadvise(self._descriptor, first * page_bytes, length, os.POSIX_FADV_DONTNEED)
+        return data
 
     @abstractmethod
     def _has_come(self, offset: int) -> bool:

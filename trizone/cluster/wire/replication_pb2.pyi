@@ -96,7 +96,7 @@ class Append(_message.Message):
     def __init__(self, partition: _Optional[int] = ..., from_replica: _Optional[int] = ..., to_replica: _Optional[int] = ..., epoch: _Optional[int] = ..., previous_position: _Optional[int] = ..., previous_epoch: _Optional[int] = ..., commit: _Optional[int] = ..., entries: _Optional[bytes] = ..., lowest: bool = ..., membership: _Optional[bytes] = ..., held: _Optional[int] = ...) -> None: ...
 
 class SnapshotRequest(_message.Message):
-    __slots__ = ("cluster_id", "from_node", "to_node", "partition", "position", "manifest", "chunk", "commit", "commit_epoch", "damaged", "epoch", "only_if_serving")
+    __slots__ = ("cluster_id", "from_node", "to_node", "partition", "position", "manifest", "chunk", "commit", "commit_epoch", "damaged", "epoch", "only_if_serving", "pieces", "file")
     CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
     FROM_NODE_FIELD_NUMBER: _ClassVar[int]
     TO_NODE_FIELD_NUMBER: _ClassVar[int]
@@ -109,6 +109,8 @@ class SnapshotRequest(_message.Message):
     DAMAGED_FIELD_NUMBER: _ClassVar[int]
     EPOCH_FIELD_NUMBER: _ClassVar[int]
     ONLY_IF_SERVING_FIELD_NUMBER: _ClassVar[int]
+    PIECES_FIELD_NUMBER: _ClassVar[int]
+    FILE_FIELD_NUMBER: _ClassVar[int]
     cluster_id: str
     from_node: int
     to_node: int
@@ -121,10 +123,12 @@ class SnapshotRequest(_message.Message):
     damaged: bool
     epoch: int
     only_if_serving: bool
-    def __init__(self, cluster_id: _Optional[str] = ..., from_node: _Optional[int] = ..., to_node: _Optional[int] = ..., partition: _Optional[int] = ..., position: _Optional[int] = ..., manifest: _Optional[bytes] = ..., chunk: _Optional[int] = ..., commit: _Optional[int] = ..., commit_epoch: _Optional[int] = ..., damaged: bool = ..., epoch: _Optional[int] = ..., only_if_serving: bool = ...) -> None: ...
+    pieces: int
+    file: int
+    def __init__(self, cluster_id: _Optional[str] = ..., from_node: _Optional[int] = ..., to_node: _Optional[int] = ..., partition: _Optional[int] = ..., position: _Optional[int] = ..., manifest: _Optional[bytes] = ..., chunk: _Optional[int] = ..., commit: _Optional[int] = ..., commit_epoch: _Optional[int] = ..., damaged: bool = ..., epoch: _Optional[int] = ..., only_if_serving: bool = ..., pieces: _Optional[int] = ..., file: _Optional[int] = ...) -> None: ...
 
 class SnapshotReply(_message.Message):
-    __slots__ = ("state", "manifest", "chunk", "data", "busy")
+    __slots__ = ("state", "manifest", "chunk", "data", "busy", "file", "pieces", "hurries")
     class State(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
         __slots__ = ()
         NONE: _ClassVar[SnapshotReply.State]
@@ -140,12 +144,18 @@ class SnapshotReply(_message.Message):
     CHUNK_FIELD_NUMBER: _ClassVar[int]
     DATA_FIELD_NUMBER: _ClassVar[int]
     BUSY_FIELD_NUMBER: _ClassVar[int]
+    FILE_FIELD_NUMBER: _ClassVar[int]
+    PIECES_FIELD_NUMBER: _ClassVar[int]
+    HURRIES_FIELD_NUMBER: _ClassVar[int]
     state: SnapshotReply.State
     manifest: bytes
     chunk: int
     data: bytes
     busy: bool
-    def __init__(self, state: _Optional[_Union[SnapshotReply.State, str]] = ..., manifest: _Optional[bytes] = ..., chunk: _Optional[int] = ..., data: _Optional[bytes] = ..., busy: bool = ...) -> None: ...
+    file: int
+    pieces: _containers.RepeatedScalarFieldContainer[bytes]
+    hurries: bool
+    def __init__(self, state: _Optional[_Union[SnapshotReply.State, str]] = ..., manifest: _Optional[bytes] = ..., chunk: _Optional[int] = ..., data: _Optional[bytes] = ..., busy: bool = ..., file: _Optional[int] = ..., pieces: _Optional[_Iterable[bytes]] = ..., hurries: bool = ...) -> None: ...
 
 class SumsRequest(_message.Message):
     __slots__ = ("cluster_id", "from_node", "to_node", "replicas")

@@ -1,0 +1,104 @@
+"""A simulated cluster in which a follower of a large partition is about to be rebuilt, and what its source sends."""
+
+import asyncio
+import base64
+from pathlib import Path
+from random import Random
+from unittest.mock import patch
+
+from tests.simulation.harness.replicas import follower, installed, leader, replica
+from tests.simulation.harness.snapshot_cluster import TABLE, run
+from tests.support.waiting import until
+from trizone.cluster.wire.replication_pb2 import SnapshotReply, SnapshotRequest
+from trizone.storagenode.snapshots.source import SnapshotSource
+
+ITEMS = 700
+LARGE = {"large_store_bytes": 256 << 10, "snapshot_bytes_per_second": 1 << 20, "scrub_interval": 1e6}
+
+
+class FileRebuild:
+    """`calls` has each request with its reply. `on_call` may change a reply, or wait."""
+
+    def __init__(self):
+        self.calls = []
+        self.on_call = self._pass
+        self._random = Random(1)
+
+    async def _pass(self, _request, _reply):
+        pass
+
+    async def prepare(self, world, size=1000):
+        """Fill the table while a follower is away, until the leader's log no longer reaches it."""
+        self.world = world
+        if not world.cluster.nodes[0].up:
+            await world.start()
+        self.source, self.target = leader(world), follower(world)
+        last = replica(world, self.target).replica.last_position
+        await world.node(self.target).crash()
+        for first in range(0, ITEMS, 25):
+            await self.put(*range(first, first + 25), size=size)
+        await world.write(16)
+        await world.rest()
+        assert await until(lambda: self.sender.replica.first_position > last + 1, 30)
+
+    async def put(self, *numbers, size=1000):
+        """Write items that do not shrink much, and return whether that was acknowledged."""
+        items = [
+            {"id": {"S": f"item-{number}"}, "data": {"S": base64.b64encode(self._random.randbytes(size)).decode()}}
+            for number in numbers
+        ]
+        requests = [{"PutRequest": {"Item": item}} for item in items]
+        reply = await self.world.client.call("BatchWriteItem", {"RequestItems": {TABLE: requests}})
+        return reply is not None and not reply.error and not reply.body.get("UnprocessedItems")
+
+    @property
+    def sender(self):
+        return replica(self.world, self.source)
+
+    def node(self, name):
+        return self.world.node(name).node
+
+    def file_of(self, name):
+        hosted = replica(self.world, name)
+        return Path(hosted.store._environment._room.path)
+
+    @property
+    def pieces(self):
+        """The numbers of the pieces that were sent."""
+        return [reply.chunk + at for _, reply in self.calls for at in range(len(reply.pieces))]
+
+    @property
+    def offers(self):
+        """The kind of each download that was offered: "file" or "snapshot"."""
+        return ["file" if reply.file else "snapshot" for _, reply in self.calls if reply.manifest]
+
+    async def begin(self, pieces=0):
+        """Start the follower, and wait until so many pieces are sent."""
+        self.world.node(self.target).start()
+        assert await until(lambda: len(self.pieces) >= pieces, 30, step=0.005)
+
+    async def finish(self, seconds=120):
+        """Wait for the rebuild, and compare all replicas."""
+        world = self.world
+        assert await until(lambda: world.hosted(self.target) and installed(world, self.target), seconds), self.offers
+        await world.settle(seconds)
+        world.check()
+        await world.check_items()
+        await asyncio.sleep(1)
+        for member in world.cluster.nodes:
+            assert not [each for each in member.hosted_all() if each.unverified_copies or each.applying.mirrors]
+        assert not list(world.node(self.target).folder.glob("partitions.staged/*received*"))
+
+
+def run_rebuild(story, *, seed=1, expected_errors=(), **settings):
+    """Run `story(rebuild, world)`, which begins with `prepare`."""
+    rebuild, serve = FileRebuild(), SnapshotSource.serve
+
+    async def watched(source, message):
+        request, reply = SnapshotRequest.FromString(message), SnapshotReply.FromString(await serve(source, message))
+        rebuild.calls.append((request, reply))
+        await rebuild.on_call(request, reply)
+        return reply.SerializeToString()
+
+    with patch.object(SnapshotSource, "serve", watched):
+        run(seed, lambda world: story(rebuild, world), expected_errors=expected_errors, **LARGE | settings)

@@ -1,0 +1,344 @@
+"""A large replica is rebuilt from its peer's pinned file, whatever happens to either node or between them."""
+
+import asyncio
+import errno
+import re
+from random import Random
+from unittest.mock import patch
+
+import pytest
+
+from tests.simulation.harness.file_rebuilds import ITEMS, run_rebuild
+from tests.simulation.harness.replicas import installed, leader, replica
+from tests.simulation.harness.snapshot_cluster import TABLE
+from tests.support.damage.pages import Pages, damaged, put_back
+from tests.support.simulated.machine import CutShort
+from tests.support.tiers import tiered
+from tests.support.waiting import until
+from trizone.cluster.catalog.topology import Topology
+from trizone.cluster.features import Feature
+from trizone.cluster.wire.replication_pb2 import SnapshotRequest
+from trizone.storagenode.snapshots import pin_growth
+from trizone.storagenode.snapshots.source import IDLE_SECONDS, SnapshotSource
+from trizone.storagenode.storage.layout import ITEM
+
+pytestmark = pytest.mark.extended
+
+REPAIR = ("is of no use", "rows are rebuilt")
+RESERVE = 8 << 20
+SLOW = {"snapshot_bytes_per_second": 256 << 10}
+
+
+def test_the_file_is_sent_without_a_snapshot_and_survives_a_power_cut_as_one():
+    async def story(rebuild, world):
+        await rebuild.prepare(world)
+        taken, size = rebuild.node(rebuild.source).snapshots.copier.taken, rebuild.sender.store.space().file
+        await rebuild.begin(pieces=3)
+        (progress,) = rebuild.node(rebuild.target).snapshots.installer.copies()
+        assert 0 < progress.received_bytes < progress.total_bytes == size
+        await rebuild.finish()
+        source = rebuild.node(rebuild.source).snapshots
+        assert (rebuild.offers, source.copier.taken) == (["file"], taken)
+        assert source.source.sent_bytes < rebuild.sender.store.space().live
+        member = world.node(rebuild.target)
+        await member.crash(power_lost=True)
+        member._forget_stores()
+        member.start()
+        await world.settle()
+        world.check()
+        assert rebuild.offers == ["file"]
+        await asyncio.sleep(IDLE_SECONDS + 5)
+        assert source.trimmer._sent(rebuild.sender.partition_id) is None
+
+    run_rebuild(story)
+
+
+@pytest.mark.rotating
+@pytest.mark.parametrize("reason", ["small store", "held upgrade", "older receiver", "older sender"])
+def test_a_snapshot_is_sent_where_a_file_is_not_understood_or_not_worth_it(reason):
+    enabled, serve = Topology.enabled, SnapshotSource.serve
+
+    async def without_new_fields(source, message):
+        request = SnapshotRequest.FromString(message)
+        assert not request.file
+        request.ClearField("pieces")
+        return await serve(source, request.SerializeToString())
+
+    async def story(rebuild, world):
+        await rebuild.prepare(world)
+        await rebuild.begin()
+        await rebuild.finish()
+        assert rebuild.offers == ["snapshot"]
+
+    if reason == "small store":
+        run_rebuild(story, large_store_bytes=32 << 20)
+    elif reason == "held upgrade":
+        with patch.object(Topology, "enabled", lambda self, each: each < Feature.PINNED_FILES and enabled(self, each)):
+            run_rebuild(story)
+    else:
+        with patch.object(SnapshotSource, "serve", without_new_fields):
+            run_rebuild(story)
+
+
+def test_it_resumes_after_a_broken_connection_and_repeats_a_damaged_piece():
+    async def story(rebuild, world):
+        async def damage_once(_request, reply):
+            if reply.pieces and reply.chunk and not flipped:
+                flipped.append(reply.chunk + len(reply.pieces) - 1)
+                reply.pieces[-1] = reply.pieces[-1][:900] + bytes([reply.pieces[-1][900] ^ 4]) + reply.pieces[-1][901:]
+
+        flipped, rebuild.on_call = [], damage_once
+        await rebuild.prepare(world)
+        await rebuild.begin(pieces=5)
+        world.cluster.network.cut(rebuild.source, rebuild.target)
+        await asyncio.sleep(8)
+        world.cluster.network.mend()
+        await rebuild.finish()
+        assert (rebuild.offers, rebuild.pieces.count(0)) == (["file"], 1)
+        assert rebuild.pieces.count(flipped[0]) > 1
+        assert not any(request.damaged for request, _ in rebuild.calls)
+
+    run_rebuild(story, **SLOW)
+
+
+@pytest.mark.rotating
+def test_it_begins_again_after_a_restart_of_the_sender():
+    async def story(rebuild, world):
+        await rebuild.prepare(world)
+        await rebuild.begin(pieces=2)
+        await world.node(rebuild.source).crash()
+        world.node(rebuild.source).start()
+        await rebuild.finish()
+        assert rebuild.offers == ["file", "file"]
+
+    run_rebuild(story, **SLOW)
+
+
+@pytest.mark.rotating
+def test_it_goes_on_when_another_replica_becomes_the_leader():
+    async def story(rebuild, world):
+        await rebuild.prepare(world)
+        await rebuild.begin(pieces=1)
+        (third,) = {member.name for member in world.cluster.nodes} - {rebuild.source, rebuild.target}
+        hosted, now = rebuild.sender, world.node(rebuild.source).clock.boottime()
+        hosted.perform(hosted.replica.elections.hand_over(replica(world, third).replica.replica, now))
+        assert await until(lambda: replica(world, third).serving, 2)
+        assert not installed(world, rebuild.target)
+        await rebuild.finish()
+        assert rebuild.offers == ["file"]
+
+    run_rebuild(story, **SLOW)
+
+
+@pytest.mark.rotating
+def test_two_peers_fetch_at_once():
+    async def story(rebuild, world):
+        await rebuild.prepare(world)
+        (third,) = {member.name for member in world.cluster.nodes} - {rebuild.source, rebuild.target}
+        await world.node(third).crash(power_lost=True)
+        world.node(third)._forget_stores()
+        world.node(third).disk.remove_tree("data/snapshots")
+        world.node(third).start()
+        await rebuild.begin()
+        assert await until(lambda: len(rebuild.sender.unverified_copies) == 2, 30)
+        await rebuild.finish()
+        assert (rebuild.offers, installed(world, third)) == (["file", "file"], 1)
+
+    run_rebuild(story, expected_errors=("has lost its state",), **SLOW)
+
+
+async def write_and_read(rebuild, world, is_done, rate):
+    """Start so many puts a second, each with a read that makes the store commit. Return the file's largest size."""
+    random, largest, tasks = Random(2), 0, []
+
+    async def one():
+        number = random.randrange(ITEMS)
+        assert await rebuild.put(number)
+        key = {"id": {"S": f"item-{number}"}}
+        await world.client.call("GetItem", {"TableName": TABLE, "Key": key, "ConsistentRead": True})
+
+    while not is_done():
+        tasks.append(asyncio.create_task(one()))
+        largest = max(largest, rebuild.sender.store.space().file)
+        await asyncio.sleep(1 / rate)
+    await asyncio.gather(*tasks)
+    return largest
+
+
+@pytest.mark.rotating
+def test_it_finishes_beside_a_thousand_puts_a_second_by_hurrying_and_gathering_them():
+    """The file takes 8 s at its rate and 1 s in a hurry, and lone commits would double it in half a second."""
+
+    async def story(rebuild, world):
+        await rebuild.prepare(world, size=15_000)
+        await rebuild.begin(pieces=1)
+        size = rebuild.sender.store.space().file
+        largest = await write_and_read(rebuild, world, lambda: not rebuild.sender.unverified_copies, 1000)
+        await rebuild.finish()
+        assert rebuild.offers == ["file"]
+        assert any(reply.hurries for _, reply in rebuild.calls)
+        assert size // 8 < largest - size < size
+
+    run_rebuild(story, snapshot_bytes_per_second=8 << 20, log_bytes_max=16 << 20, log_segment_bytes=1 << 20)
+
+
+@pytest.mark.rotating
+@pytest.mark.parametrize("spare_bytes", [1 << 40, 2 << 20])
+def test_a_stalled_receiver_loses_its_pin_at_the_limit_and_gets_a_snapshot(spare_bytes):
+    async def story(rebuild, world):
+        await rebuild.prepare(world)
+        node = rebuild.node(rebuild.source)
+        with patch.object(world.node(rebuild.source).disk, "free", lambda _: RESERVE + spare_bytes):
+            await asyncio.sleep(2)  # until it has measured its disk
+            await rebuild.begin(pieces=1)
+        world.cluster.network.cut(rebuild.source, rebuild.target)
+        size, limit = rebuild.sender.store.space().file, min(pin_growth.LIMIT_BYTES_MIN, spare_bytes // 2)
+        largest = await write_and_read(rebuild, world, lambda: not rebuild.sender.unverified_copies, 50)
+        assert 0.8 * limit < largest - size < limit + (400 << 10)
+        assert node.snapshots.trimmer._sent(rebuild.sender.partition_id) is None
+        world.cluster.network.mend()
+        await rebuild.finish()
+        assert rebuild.offers == ["file", "snapshot"]
+
+    run_rebuild(story, disk_reserve_bytes=RESERVE, **SLOW)
+
+
+@pytest.mark.rotating
+def test_a_sender_needs_no_space():
+    async def story(rebuild, world):
+        await rebuild.prepare(world)
+        for member in world.cluster.nodes:
+            if member.up:
+                member.node.space.treat_as_full = True
+        await rebuild.begin()
+        await rebuild.finish()
+        assert rebuild.offers == ["file"]
+
+    run_rebuild(story, expected_errors=("is short of space",))
+
+
+@pytest.mark.rotating
+@pytest.mark.parametrize("place", ["store", "snapshot"])
+def test_a_receiver_whose_disk_fills_leaves_nothing_and_tries_again(place):
+    async def story(rebuild, world):
+        def fail(_operation, path):
+            if "received" in str(path) or str(path).endswith(".data"):
+                failed.append(path)
+                raise OSError(errno.ENOSPC, "no space")
+
+        await rebuild.prepare(world)
+        await rebuild.begin(pieces=2)
+        failed, member = [], world.node(rebuild.target)
+        writes = lambda operation, path: fail(operation, path) if operation.startswith("write") else None  # noqa: E731
+        with patch.object(*((member.store_disk, "before") if place == "store" else (member.disk, "fault")), writes):
+            assert await until(lambda: failed and not member.node.snapshots.installer.copies(), 20)
+            await asyncio.sleep(0.5)
+            assert not list(member.folder.glob("partitions.staged/*"))
+            assert not member.disk.list("data/snapshots")
+        await rebuild.finish()
+        assert rebuild.offers == ["file", "file"]
+
+    run_rebuild(story, expected_errors=("could not be kept",), **SLOW)
+
+
+@pytest.mark.parametrize("step", tiered(rotating=range(0, 24, 7), slow=range(24)))
+def test_a_power_cut_of_the_receiver_at_any_step_is_harmless(step):
+    """A step is a sync, or the first operation of its kind on a file. From the manifest on, all files count."""
+
+    async def story(rebuild, world):
+        def cut(operation, path):
+            counts = re.search("snapshots|received", str(path)) or "manifest" in str(steps)
+            if counts and (operation.startswith("sync") or (operation, path) not in steps):
+                steps.append((operation, path))
+                if len(steps) == step + 1:
+                    world.cluster.start_work(member.crash(power_lost=True))
+                    raise CutShort
+
+        await rebuild.prepare(world)
+        steps, member = [], world.node(rebuild.target)
+        await rebuild.begin(pieces=1)
+        member.disk.fault = member.store_disk.before = cut
+        assert await until(lambda: member.down, 30), steps
+        member.start()
+        await world.settle(60)
+        world.check()
+        await world.check_items()
+        assert not list(member.folder.glob("partitions.staged/*"))
+
+    run_rebuild(story)
+
+
+DAMAGES = tiered(
+    rotating=["leaf value: flipped", "free list: zeroed", "leaked page"],
+    slow=["leaf: zeroed", "branch child: flipped", "overflow header: flipped", "overflow value: flipped", "meta"],
+)
+
+
+@pytest.mark.parametrize("damage", DAMAGES)
+def test_damage_in_the_senders_file_is_repaired_and_does_not_spread(damage):
+    async def story(rebuild, world):
+        await rebuild.prepare(world)
+        await rebuild.put(1, 2, size=9000)
+        await world.rest()
+        path = rebuild.file_of(rebuild.source)
+        world.node(rebuild.source).stores_are_damaged = True
+        put_back(path, damaged_store(Pages(path.read_bytes()), damage))
+        await rebuild.begin()
+        await rebuild.finish()
+        assert rebuild.node(rebuild.source).upkeep.repairs.repaired == 1
+        assert installed(world, rebuild.target) == 1
+        assert not rebuild.node(rebuild.target).upkeep.repairs.repaired
+        assert len(rebuild.offers) <= 2
+
+    run_rebuild(story, expected_errors=REPAIR)
+
+
+def damaged_store(pages, damage):
+    data = bytearray(pages.data)
+    if damage == "meta":
+        data[pages.pages["meta"][0] + 128] ^= 1  # the number of rows
+    elif damage == "leaked page":
+        page = pages.pages["free list"][0]
+        node = page + 24 + int.from_bytes(data[page + 24 : page + 26], "little")
+        data[node + 16] -= 1  # the count of the first record
+    else:
+        pages.fields["leaf value"] = [each for each in pages.fields["leaf value"] if each[1] > 900]  # of items
+        pages.pages["leaf"] = [page for key, (page, _) in pages.rows.items() if key.startswith(ITEM)]
+        return damaged(pages, pages, damage, Random(3))
+    return data
+
+
+@pytest.mark.rotating
+def test_damage_on_the_receivers_disk_does_not_condemn_the_sender():
+    async def story(rebuild, world):
+        await rebuild.prepare(world)
+        rows = Pages(rebuild.file_of(rebuild.source).read_bytes()).rows
+        offset = min(at for key, (_, at) in rows.items() if key.startswith(ITEM)) + 200
+        await rebuild.begin(pieces=offset // (256 << 10) + 4)
+        (path,) = world.node(rebuild.target).folder.glob("partitions.staged/*received.mdb")
+        data = bytearray(path.read_bytes())
+        data[offset] ^= 1
+        put_back(path, data)
+        await rebuild.finish()
+        assert any(request.damaged for request, _ in rebuild.calls)
+        assert rebuild.offers == ["file", "file"]
+        assert not rebuild.node(rebuild.source).upkeep.repairs.repaired
+        assert leader(world) == rebuild.source
+
+    run_rebuild(story, expected_errors=("is of no use",), **SLOW)
+
+
+@pytest.mark.rotating
+def test_a_dropped_table_ends_the_transfer_on_both_nodes():
+    async def story(rebuild, world):
+        await rebuild.prepare(world)
+        await rebuild.begin(pieces=2)
+        hosted, member = rebuild.sender, world.node(rebuild.target)
+        await world.client.call("DeleteTable", {"TableName": TABLE})
+        assert await until(lambda: hosted.dropped and not member.node.snapshots.installer.copies(), 20)
+        await asyncio.sleep(1)
+        assert rebuild.node(rebuild.source).snapshots.trimmer._sent(hosted.partition_id) is None
+        assert not list(member.folder.glob("partitions.staged/*"))
+        assert not member.disk.list("data/snapshots")
+
+    run_rebuild(story, snapshot_bytes_per_second=128 << 10)
