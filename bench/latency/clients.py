@@ -11,10 +11,10 @@ import random
 import selectors
 import time
 from collections import deque
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from multiprocessing.connection import Connection
-from typing import NamedTuple
+from typing import Any, NamedTuple, TypeAlias
 from urllib.parse import urlsplit
 
 from bench.harness.load import content_length
@@ -29,6 +29,9 @@ CONNECTIONS_MAX = 512
 WARM_UP_S = 1.0
 TIMEOUT_S = 60.0
 
+NextPut: TypeAlias = Callable[[], dict[str, Any]]
+"""Returns the body of a put to another table. It must be picklable."""
+
 
 class Sample(NamedTuple):
     """One request. `seconds` are counted from `due_at`, on the monotonic clock that all processes share."""
@@ -40,11 +43,13 @@ class Sample(NamedTuple):
 
 
 @contextmanager
-def arriving(endpoint: str, rate: float, seed: int, put_share: float = PUT_SHARE) -> Iterator[list[Sample]]:
+def arriving(
+    endpoint: str, rate: float, seed: int, put_share: float = PUT_SHARE, next_put: NextPut | None = None
+) -> Iterator[list[Sample]]:
     """Send `rate` requests a second during the block. Afterwards, the list has those that were due in it."""
     context = multiprocessing.get_context("spawn")
     ours, theirs = context.Pipe()
-    process = context.Process(target=_run, args=(endpoint, rate, seed, put_share, theirs), daemon=True)
+    process = context.Process(target=_run, args=(endpoint, rate, seed, put_share, next_put, theirs), daemon=True)
     process.start()
     theirs.close()
     try:
@@ -61,16 +66,17 @@ def arriving(endpoint: str, rate: float, seed: int, put_share: float = PUT_SHARE
         ours.close()
 
 
-def _run(endpoint: str, rate: float, seed: int, put_share: float, parent: Connection) -> None:
+def _run(endpoint: str, rate: float, seed: int, put_share: float, next_put: NextPut | None, parent: Connection) -> None:
     # epoll rounds each wait up to a millisecond, which would count as latency.
     with asyncio.Runner(loop_factory=lambda: asyncio.SelectorEventLoop(selectors.SelectSelector())) as runner:
-        parent.send(runner.run(_Clients(endpoint, random.Random(seed)).run(rate, put_share, parent)))
+        parent.send(runner.run(_Clients(endpoint, random.Random(seed), next_put).run(rate, put_share, parent)))
 
 
 class _Clients:
     """A pool of connections that grows whenever a request finds none idle."""
 
-    def __init__(self, endpoint: str, dice: random.Random) -> None:
+    def __init__(self, endpoint: str, dice: random.Random, next_put: NextPut | None = None) -> None:
+        self._next_put = next_put
         self._endpoint = endpoint
         self._dice = dice
         self._idle: deque[tuple[asyncio.StreamReader, asyncio.StreamWriter]] = deque()
@@ -99,6 +105,8 @@ class _Clients:
         key = key_of(self._dice.randrange(KEYS))
         if kind == "get":
             return http_request(self._endpoint, "GetItem", {"TableName": TABLE, "Key": key, "ConsistentRead": True})
+        if self._next_put is not None:
+            return http_request(self._endpoint, "PutItem", self._next_put())
         item = key | {"data": {"S": self._dice.randbytes(100).hex()}}
         return http_request(self._endpoint, "PutItem", {"TableName": TABLE, "Item": item})
 

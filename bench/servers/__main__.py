@@ -12,6 +12,7 @@ import sys
 import tempfile
 from collections.abc import Generator, Mapping, Sequence
 from contextlib import closing
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 from urllib.request import ProxyHandler, build_opener, install_opener
@@ -37,18 +38,22 @@ def _source(checkout: str, folder: Path, parser: argparse.ArgumentParser) -> Pat
 def _measure(
     sources: dict[str, Path], options: argparse.Namespace, folder: Path
 ) -> Generator[tuple[str, str, Figures], None, None]:
-    """Load the data with the first checkout, and yield each measurement with its checkout and name."""
+    """Load the data with the first checkout or with each, and yield each measurement with its checkout and name."""
     host = IsolatedHost(folder)
     install_opener(build_opener(ProxyHandler({})))  # the namespace has no route to a proxy
-    dataset = Dataset((options.keep or folder).resolve(), options.items, options.indexed_items, options.item_bytes)
-    if not dataset.folder.exists():
-        dataset.create(next(iter(sources.values())))
+    shared = Dataset((options.keep or folder).resolve(), options.items, options.indexed_items, options.item_bytes)
+    datasets = {
+        each: replace(shared, loader=Path(each).resolve().name) if options.own_data else shared for each in sources
+    }
+    for checkout, dataset in datasets.items():
+        if not dataset.folder.exists():
+            dataset.create(sources[checkout])
     link = (options.round_trip_ms, options.link_megabits, options.loss)
     with linked_sites(host, *link) if any(link) else one_site() as sites:
         for number in range(1, options.rounds + 1):
             for checkout in sources if number % 2 else reversed(sources):
                 print(f"round {number}, {checkout}", flush=True)
-                turn = ServerRound(host, sites, dataset, options, sources[checkout], number)
+                turn = ServerRound(host, sites, datasets[checkout], options, sources[checkout], number)
                 with closing(turn.run(options.only)) as measurements:
                     yield from ((checkout, name, figures) for name, figures in measurements)
 

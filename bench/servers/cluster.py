@@ -8,8 +8,10 @@ import re
 import signal
 import subprocess
 import sys
+import time
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import ExitStack, contextmanager, suppress
+from functools import partial
 from pathlib import Path
 from urllib.request import urlopen
 
@@ -48,19 +50,35 @@ class ServerCluster:
         self.client = connect(SettingsFiles([str(folder / f"{ROUTER}.toml")]))
         self._source, self._sites = source, sites
         self._processes: dict[str, subprocess.Popen[bytes]] = {}
+        self.start_late: Callable[[], None] = lambda: None
+
+    @property
+    def nodes(self) -> list[str]:
+        """The nodes that have been started."""
+        return [node for node in NODES if node in self._processes]
 
     @property
     def node_pids(self) -> list[int]:
-        return [self._processes[node].pid for node in NODES]
+        return [self._processes[node].pid for node in self.nodes]
 
     @contextmanager
-    def running(self, node_settings: Mapping[str, object], memory_mib: int = 0) -> Iterator[None]:
-        """Start all processes, wait until every partition serves, and kill them at the end. None is a default."""
+    def running(self, node_settings: Mapping[str, object], memory_mib: int = 0, late: str = "") -> Iterator[None]:
+        """Start all processes, wait until every partition serves, and kill them at the end. None is a default.
+
+        The node `late` is left for `start_late`.
+        """
         with ExitStack() as stack:
-            for name in LISTEN:
+
+            def start(name: str) -> None:
                 cgroup = stack.enter_context(memory_limit(memory_mib)) if memory_mib and name in NODES else None
                 self._processes[name] = self._start(name, self._settings(name, node_settings), cgroup)
                 stack.callback(_kill, self._processes[name])
+
+            self._processes.clear()
+            self.start_late = partial(start, late)
+            for name in LISTEN:
+                if name != late:
+                    start(name)
             self.wait_until(self._serves, "the cluster to start")
             yield
 
@@ -101,9 +119,14 @@ class ServerCluster:
 
         self.wait_until(lambda: are_preferred() and self._serves(), "the preferred leaders")
 
-    def metric(self, name: str) -> list[float]:
-        """Return all values of one of the nodes' metrics."""
-        pages = "".join(_get(node, "/metrics") for node in NODES)
+    def metric(self, name: str, *nodes: str) -> list[float]:
+        """Return all values of one metric, of these nodes or else of all."""
+        try:
+            pages = "".join(_get(node, "/metrics") for node in nodes or self.nodes)
+        except ConnectionResetError:
+            time.sleep(1)  # until a killed process has ended
+            self.require_alive()
+            raise
         return [float(value) for value in re.findall(rf"(?m)^trizone_storagenode_{name}(?:{{.*}})? (\S+)$", pages)]
 
     def log(self, name: str) -> str:
@@ -111,7 +134,7 @@ class ServerCluster:
 
     def _serves(self) -> bool:
         try:
-            for name in LISTEN:
+            for name in self._processes:
                 _get(name, "/readyz")
             return sum(self.metric("leaders_serving")) >= max(self.metric("replicas"))
         except OSError:

@@ -8,7 +8,7 @@ from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 
 from bench.harness.server import anonymous_megabytes, cpu_seconds, major_faults
-from bench.servers.cluster import NODES, ServerCluster
+from bench.servers.cluster import ServerCluster
 from bench.servers.traced_node import CAUSES, PREFIX
 from bench.servers.volumes import COUNTERS, VolumeControl
 
@@ -64,7 +64,7 @@ class NodeCounters:
         return counts | {"seconds": time.monotonic()}
 
     def _events(self) -> dict[str, float]:
-        logs = "".join(map(self.cluster.log, NODES))
+        logs = "".join(map(self.cluster.log, self.cluster.nodes))
         changes = {cause: logs.count(PREFIX + cause) for cause in CAUSES}
         snapshots = sum(self.cluster.metric("snapshots_taken_total"))
         return {"snapshots": snapshots, "impairments": logs.count(" is impaired ("), **changes}

@@ -37,16 +37,20 @@ ITEMS_BYTES_MIN = 2_000_000
 
 @dataclass(frozen=True)
 class Dataset:
-    """The sizes of the tables, and the folder in which their data has a folder of its own."""
+    """The sizes of the tables, and the folder in which their data has a folder of its own.
+
+    `loader` tells apart the data of the same sizes that different checkouts have loaded.
+    """
 
     parent: Path
     items: int
     indexed_items: int
     item_bytes: int
+    loader: str = ""
 
     @property
     def folder(self) -> Path:
-        return self.parent / f"{self.items}+{self.indexed_items}x{self.item_bytes}"
+        return self.parent / f"{self.items}+{self.indexed_items}x{self.item_bytes}{self.loader and '-'}{self.loader}"
 
     @property
     def size_bytes(self) -> int:

@@ -10,6 +10,7 @@ import sys
 import time
 from collections import deque
 from collections.abc import Callable, Iterator, Mapping
+from functools import partial
 from typing import Any, NamedTuple, TypeAlias
 
 import orjson
@@ -22,6 +23,7 @@ from trizone.cluster.clients.commands import ReadJob, SplitPartition
 
 Progress: TypeAlias = Iterator[float]
 RESTORED = "restored"
+REBUILT = NODES[-1]
 POLL_S = 0.5
 
 
@@ -45,6 +47,34 @@ def _snapshots(cluster: ServerCluster, _: int) -> Progress:
     trimmed = sum(position > 1 for position in cluster.metric("replica_first_position"))
     yield from _waiting(lambda: sum(cluster.metric("snapshots_taken_total")) >= trimmed)
     yield max(cluster.metric("items"))
+
+
+def _remove_state(cluster: ServerCluster, _: Mapping[str, object]) -> None:
+    """Leave one node only its trimmed log, so that it must fetch its replicas from their leaders."""
+    for name in ("partitions", "snapshots"):
+        shutil.rmtree(cluster.folder / REBUILT / "data" / name)
+
+
+def _start_rebuilt(cluster: ServerCluster) -> None:
+    """Start the emptied node, and return when it has read its log and begins to fetch."""
+    cluster.start_late()
+    while "needs a snapshot from its leader" not in cluster.log(REBUILT):
+        cluster.require_alive()
+        time.sleep(0.01)
+
+
+def _rebuild(cluster: ServerCluster, count: int) -> Progress:
+    """Wait until the node has all items, and then until it has applied what the others had applied by then."""
+    of_table = f'{{(?:index="",)?[^}}]*table="{LARGE}"}}'
+    while (items := sum(cluster.metric(f"replica_items{of_table}", REBUILT))) < count:
+        yield items
+        time.sleep(POLL_S / 2)
+    positions = partial(cluster.metric, f"replica_applied_position{of_table}")
+    reached = sum(positions(NODES[0]))
+    while sum(positions(REBUILT)) < reached:
+        yield count
+        time.sleep(POLL_S / 2)
+    yield count
 
 
 def _backup(_: ServerCluster, count: int) -> Progress:
@@ -155,17 +185,21 @@ class ServerJob(NamedTuple):
     """`run` gets the number of the table's items. `prepare` gets the stopped cluster, and the nodes' settings.
 
     `upkeep` names the settings that return to their defaults. Such a job begins by itself when the nodes start.
+    The node `late` is started by `begin`, which returns when the measurement is to begin.
     """
 
     run: Callable[[ServerCluster, int], Progress]
     table: str = LARGE
     upkeep: tuple[str, ...] = ()
     prepare: Callable[[ServerCluster, Mapping[str, object]], None] | None = None
+    late: str = ""
+    begin: Callable[[ServerCluster], None] | None = None
 
 
 JOBS = {
     "scrub": ServerJob(_scrub, upkeep=("scrub_bytes_per_second",)),
     "snapshots": ServerJob(_snapshots, upkeep=("snapshot_log_bytes",), prepare=_remove_snapshots),
+    "rebuild": ServerJob(_rebuild, prepare=_remove_state, late=REBUILT, begin=_start_rebuilt),
     "backup": ServerJob(_backup),
     "split": ServerJob(_split),
     "new-index": ServerJob(_new_index),

@@ -52,7 +52,7 @@ def _transact_get(table: TableItems) -> Call:
 
 
 def _put(table: TableItems) -> Call:
-    return "PutItem", {"TableName": table.name, "Item": table.item(table.dice.randrange(table.count))}
+    return "PutItem", table.any_put()
 
 
 def _update(table: TableItems) -> Call:

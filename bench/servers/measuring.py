@@ -15,7 +15,7 @@ from pathlib import Path
 from bench.gigabytes.cluster import evict
 from bench.gigabytes.usage import files_in
 from bench.harness.server import settle
-from bench.latency.clients import PUT_SHARE, arriving
+from bench.latency.clients import PUT_SHARE, Sample, arriving
 from bench.servers.cluster import ENDPOINT, NODES, ServerCluster
 from bench.servers.counting import NodeCounters
 from bench.servers.dataset import Dataset
@@ -23,6 +23,7 @@ from bench.servers.host import IsolatedHost, run_tool
 from bench.servers.jobs import JOBS, ServerJob
 from bench.servers.loads import LOADS
 from bench.servers.report import Figures, job_figures, load_figures
+from bench.servers.tables import LARGE
 from bench.servers.volumes import volume
 
 COLD_START = "cold-start"
@@ -78,17 +79,23 @@ class ServerRound:
     def _job(self, counters: NodeCounters, job: ServerJob) -> Figures:
         progress = job.run(counters.cluster, self.dataset.table(job.table).count)
         items, is_finished = 0.0, True
-        with (
-            arriving(ENDPOINT, LIGHT_REQUESTS_PER_SECOND, self.number) as light,
-            counters.counting(from_start=bool(job.upkeep)) as used,
-        ):
-            deadline = time.monotonic() + self.options.job_seconds
-            for done in progress:
-                items = done
-                if time.monotonic() > deadline:
-                    is_finished = False
-                    break
-        return job_figures(used, items, light, is_finished=is_finished)
+        with ExitStack() as stack:
+            light = stack.enter_context(arriving(ENDPOINT, LIGHT_REQUESTS_PER_SECOND, self.number))
+            puts: list[Sample] = []
+            if rate := self.options.job_puts:
+                next_put = self.dataset.table(LARGE, seed=f"{self.number} job").any_put
+                puts = stack.enter_context(arriving(ENDPOINT, rate, self.number, 1, next_put))
+            if job.begin:
+                job.begin(counters.cluster)
+            began = time.monotonic()
+            with counters.counting(from_start=bool(job.upkeep)) as used:
+                for done in progress:
+                    items = done
+                    if time.monotonic() > began + self.options.job_seconds:
+                        is_finished = False
+                        break
+        light, puts = ([each for each in samples if each.due_at >= began] for samples in (light, puts))
+        return job_figures(used, items, self.dataset.item_bytes, light, puts, is_finished=is_finished)
 
     @contextmanager
     def _started(self, name: str, upkeep: Sequence[str] = (), job: ServerJob | None = None) -> Iterator[NodeCounters]:
@@ -114,10 +121,11 @@ class ServerRound:
                     _read_into_cache(place / "data/partitions")
                 control.limit(options.disk_ms, options.iops, options.disk_megabytes)
             counters = NodeCounters(cluster, volumes)
-            stack.enter_context(cluster.running(settings, options.memory))
+            late = job.late if job else ""
+            stack.enter_context(cluster.running(settings, options.memory, late))
             stores_mb = max(cluster.metric("store_file_bytes")) / 1e6
             print(f"  served after {counters.usage()['seconds']:.1f} s, with {stores_mb:,.0f} MB of stores", flush=True)
-            if not (upkeep or options.no_settle):
+            if not (upkeep or late or options.no_settle):
                 cluster.wait_for_preferred_leaders()
             counters.take_events()  # those of the start
             yield counters

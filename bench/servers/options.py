@@ -29,6 +29,7 @@ def make_parser(description: str) -> argparse.ArgumentParser:
     add("--rounds", type=_number(int, 1), default=1, help="for each checkout (1)")
     add("--seconds", type=_number(float, 0.1), default=8, help="of each load (8)")
     add("--job-seconds", type=_number(float, 0.1), default=30, help="after which a job is left unfinished (30)")
+    add("--job-puts", type=_number(float, 0), default=0, metavar="RATE", help="to the large table, beside jobs (0)")
     add("--light-puts", action="store_true", help="the small table gets puts beside loads too, as beside jobs")
     add("--no-settle", action="store_true", help="do not wait for the hand-overs that follow a start")
     add = parser.add_argument_group("data").add_argument
@@ -36,6 +37,7 @@ def make_parser(description: str) -> argparse.ArgumentParser:
     add("--indexed-items", type=_number(int, 0), default=0, help="of a table with indexes, a stream and expiry (0)")
     add("--item-bytes", type=_number(int, 100, 400_000), default=1_000, help="(1000)")
     add("--keep", type=Path, metavar="FOLDER", help="keep the loaded data here, or use what is here")
+    add("--own-data", action="store_true", help="each checkout loads its own data, instead of the first for all")
     add = parser.add_argument_group("servers").add_argument
     add("--memory", type=_number(int, 0), default=128, metavar="MIB", help="of a node; 0: no limit, warm stores (128)")
     add("--disk-ms", type=_number(float, 0), default=1, help="a volume's latency (1)")

@@ -19,6 +19,7 @@ Rows: TypeAlias = Mapping[str, Figures]
 SPEED = {
     "requests_per_second": "requests/s",
     "items_per_second": "items/s",
+    "item_mb_per_second": "items' MB/s",
     "p50_ms": "p50 ms",
     "p99_ms": "p99 ms",
     "small_get_p99_ms": "small get p99",
@@ -30,6 +31,7 @@ SPEED = {
 COST = {
     "faults_per_item": "faults/item",
     "reads_per_item": "reads/item",
+    "reads_per_item_mb": "reads/MB of items",
     "read_kb_per_item": "KB read/item",
     "writes_per_item": "writes/item",
     "written_kb_per_item": "KB written/item",
@@ -47,9 +49,12 @@ EVENTS = {
 _BRIEF = (
     "requests_per_second",
     "items_per_second",
+    "item_mb_per_second",
     "p99_ms",
     "small_get_p99_ms",
+    "small_put_p99_ms",
     "faults_per_item",
+    "reads_per_item_mb",
     "read_kb_per_item",
     "faults_per_second",
 )
@@ -64,9 +69,17 @@ def load_figures(used: Figures, items: float, light: Sequence[Sample], measured:
     return figures
 
 
-def job_figures(used: Figures, items: float, light: Sequence[Sample], *, is_finished: bool) -> Figures:
-    """Return a job's figures, with its time only if it has finished."""
-    return _figures(used, items, light) | ({"job_seconds": used["seconds"]} if is_finished else {"unfinished": 1})
+def job_figures(
+    used: Figures, items: float, item_bytes: int, light: Sequence[Sample], puts: Sequence[Sample], *, is_finished: bool
+) -> Figures:
+    """Return a job's figures, with its time only if it has finished. `puts` went to the large table meanwhile."""
+    figures = _figures(used, items, light) | ({"job_seconds": used["seconds"]} if is_finished else {"unfinished": 1})
+    if megabytes := items * item_bytes / 1e6:
+        figures |= {"item_mb_per_second": megabytes / used["seconds"], "reads_per_item_mb": used["reads"] / megabytes}
+    if puts:
+        figures["p99_ms"] = 1e3 * Measured([each.seconds for each in puts]).percentile(0.99)
+        figures["failures"] = sum(each.has_failed for each in puts)
+    return figures
 
 
 def _figures(used: Figures, items: float, light: Sequence[Sample]) -> Figures:

@@ -6,7 +6,6 @@ import base64
 import random
 import time
 from collections.abc import Iterable
-from itertools import cycle, islice
 from typing import Any, TypeAlias
 
 Body: TypeAlias = dict[str, Any]
@@ -48,7 +47,7 @@ class TableItems:
         self.name, self.count = name, count
         self.dice = random.Random(seed)
         self._item_bytes = item_bytes
-        self._order = cycle(self.any_numbers(count))
+        self._order, self._taken = self.any_numbers(count), 0
 
     def any_key(self) -> Body:
         return key_of(self.dice.randrange(self.count))
@@ -58,7 +57,8 @@ class TableItems:
 
     def next_numbers(self, count: int) -> list[int]:
         """Return the next numbers of one random order of all items, which begins again at its end."""
-        return list(islice(self._order, count))
+        first, self._taken = self._taken, self._taken + count
+        return [self._order[at % self.count] for at in range(first, self._taken)]
 
     def item(self, number: int) -> Body:
         """Return a new version of an item. In the indexed table it has expired, and moves in both indexes."""
@@ -69,6 +69,10 @@ class TableItems:
         used = sum(len(name) + len(text) for name, value in item.items() for text in value.values()) + len("data")
         filling = self.dice.randbytes((self._item_bytes - used) // 4 * 3)
         return item | {"data": {"S": base64.b64encode(filling).decode()}}
+
+    def any_put(self) -> Body:
+        """Return the body of a PutItem that overwrites a random item."""
+        return {"TableName": self.name, "Item": self.item(self.dice.randrange(self.count))}
 
     def batch(self, numbers: Iterable[int]) -> Body:
         """Return the body of a BatchWriteItem that puts these items."""
