@@ -143,7 +143,7 @@ class StorageNode:
             election_max=settings.election_timeout_max,
         ).scaled(settings.timer_scale)
         self._seams = seams
-        seams.stores.large = LargeStores(settings.large_store_bytes)
+        seams.stores.large = LargeStores(settings.large_store_bytes, partial(_may_deflate, settings, self._catalog))
         self._server: Server | None = None
         self.tasks = Tasks()
         self.errors = NodeErrors(self.tasks, seams.on_error, has_key_service=seams.ring is not None)
@@ -616,3 +616,7 @@ class StorageNode:
             address=self.address,
             metrics=self._metrics_address,
         )
+
+
+def _may_deflate(settings: StorageNodeSettings, catalog: LocalCatalog) -> bool:
+    return settings.compress_large_stores and catalog.topology.enabled(Feature.DEFLATED_ROWS)

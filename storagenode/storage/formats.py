@@ -34,9 +34,9 @@ class Format(NamedTuple):
     def outdated(self, path: str) -> list[bytes]:
         """The kinds of rows that need migration. Raises StoreUnknown, or StoreBroken for an invalid version."""
         for kind, version in self.versions.items():
-            if version > layout.VERSIONS.get(kind, 0):
+            if version > layout.VERSIONS_IF_DEFLATED.get(kind, 0):
                 raise StoreUnknown(f"{path} was written by a newer version of Trizone: start that one on it")
-        old = [kind for kind, version in self.versions.items() if version < layout.VERSIONS[kind]]
+        old = [kind for kind, version in self.versions.items() if version < layout.VERSIONS_IF_DEFLATED[kind]]
         if any((kind, self.versions[kind]) not in _CONVERSIONS for kind in old):
             raise StoreBroken(f"{path} says that it is in a format that never was")
         return old

@@ -64,6 +64,10 @@ VERSIONS: Final = {
     OPERATION_IDS: 2,
 }
 
+DEFLATED: Final = b"\xfe"
+"""No row has this kind. The format row names it once rows may be deflated, so older releases refuse the store."""
+VERSIONS_IF_DEFLATED: Final = VERSIONS | {DEFLATED: 1}
+
 ROW_KEY_OFFSETS: Final = {ITEM: 1, TOMBSTONE: 1, LOCAL_INDEX: 3, COLLECTION: 1, EXPIRY: 17, PENDING: 1}
 """Where the row key, or its hash, begins in the kinds of rows that have one. A split divides them by it."""
 
@@ -203,9 +207,10 @@ def changes_to_forget(batch: WriteBatch) -> int:
     return FORGOTTEN_ROWS_MAX + 2 * len(batch.changes) + batch.passed_changes
 
 
-def format_row(partition: int, replica: int) -> bytes:
+def format_row(partition: int, replica: int, *, deflated: bool = False) -> bytes:
     """Encode the format versions and the store's owner."""
-    versions = b"".join(prefix + bytes((version,)) for prefix, version in sorted(VERSIONS.items()))
+    kinds = VERSIONS_IF_DEFLATED if deflated else VERSIONS
+    versions = b"".join(prefix + bytes((version,)) for prefix, version in sorted(kinds.items()))
     return checked(_POSITION.pack(partition) + _POSITION.pack(replica) + versions)
 
 

@@ -10,7 +10,8 @@ Integers are little-endian. If the two sizes differ, the rows are one Zstandard 
 their size, so that the bytes of a copy bound the memory and time that it takes to load. Only binary values are
 compressed: a store holds them in base64, and compressing all rows would slow every rebuild.
 
-Neither form has checksums; the snapshot's manifest does. Both ends handle whole blocks, so no Python code runs per row.
+Neither form has checksums; the snapshot's manifest does. Both ends handle whole blocks, so Python code runs
+for each row only where a large store deflates those that are still plain.
 """
 
 from __future__ import annotations
@@ -20,7 +21,7 @@ import sys
 from collections.abc import Callable
 from itertools import islice
 from operator import lt
-from typing import Final
+from typing import Final, TypeAlias
 
 import msgspec
 
@@ -39,13 +40,16 @@ BLOCK_ROWS: Final = 32
 """Few enough that a block of the largest items takes little memory."""
 BUFFER_BYTES: Final = 256 << 10
 
+Convert: TypeAlias = Callable[[list[Row]], list[Row]]
+"""Gives the rows of a block another stored form, in the copy's thread."""
+
 _SIZES: Final = struct.Struct("<II")
 _BINARY: Final = b'{"B'
 """How a value of the types B and BS begins."""
 _decode_block: Final = msgspec.msgpack.Decoder(list[Row]).decode
 
 
-def write_packed(reading: Transaction, progress: CopyProgress, descriptor: int) -> int:
+def write_packed(reading: Transaction, progress: CopyProgress, convert: Convert | None, descriptor: int) -> int:
     """Write all rows of a transaction in the packed form, and return their bytes before compression.
 
     Raises StoreBroken if they are out of order, and OSError.
@@ -60,6 +64,7 @@ def write_packed(reading: Transaction, progress: CopyProgress, descriptor: int) 
             keys, _ = zip(*block, strict=True)
             if not all(map(lt, (last, *keys), keys)):  # each key must exceed the one before it
                 raise StoreBroken("a damaged page has rows out of order")
+            block = block if convert is None else convert(block)
             last, data = keys[-1], msgspec.msgpack.encode(block)
             row_bytes += (size := len(data))
             if _BINARY in block[0][1]:  # the first row's value serves as a sample of the block

@@ -12,12 +12,13 @@ complete (`integrity.tallies`). The *row sum* covers the replicated rows, and a 
 
 from __future__ import annotations
 
+import copy
 import threading
-from collections.abc import Callable, Generator, Iterator
+from collections.abc import Callable, Generator
 from contextlib import closing, suppress
 from functools import partial
 from itertools import chain, islice
-from typing import TypeVar
+from typing import Final, TypeVar
 
 import lmdb
 
@@ -26,7 +27,7 @@ from trizone.dynamo import codec
 from trizone.dynamo.codec import CorruptItem
 from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.checkpoints.keeping import Checkpoints
-from trizone.storagenode.storage.encrypted_rows import ENCRYPTED_KINDS, UNREADABLE, ItemPage, ReplicaKeys
+from trizone.storagenode.storage.encrypted_rows import ItemPage, ReplicaKeys
 from trizone.storagenode.storage.formats import read_format
 from trizone.storagenode.storage.integrity import tallies
 from trizone.storagenode.storage.integrity.own_rows import verify_own_rows
@@ -44,6 +45,7 @@ from trizone.storagenode.storage.lmdb_environment import Environment
 from trizone.storagenode.storage.map_size import FIRST_MAP_BYTES
 from trizone.storagenode.storage.memory_environment import MemoryEnvironment
 from trizone.storagenode.storage.pinned_file import PinnedFile
+from trizone.storagenode.storage.row_form import RowForm, Rows
 from trizone.storagenode.storage.row_sums import (
     ALL,
     Moved,
@@ -57,14 +59,17 @@ from trizone.storagenode.storage.row_sums import (
 )
 from trizone.storagenode.storage.store import Applied, OperationIdRow, Space, StoreBroken, StoreError, WriteBatch
 
+EXAMINED_ENTRIES: Final = 16
+"""Writes ask whether a small store has become large only once in so many log entries."""
+
 T = TypeVar("T")
 
 
 class LmdbStore:
     """The LMDB store of one replica. `store.Store` documents the contract of its methods.
 
-    One thread at a time uses it; only syncs, copies and the slices of a walk run beside that thread. In an encrypted
-    store, values are encrypted and decrypted here, so callers see plain rows.
+    One thread at a time uses it; only syncs, copies and the slices of a walk run beside that thread. Values are
+    deflated and encrypted here (`row_form`), so callers see plain rows.
     """
 
     def __init__(
@@ -101,7 +106,9 @@ class LmdbStore:
         )
         self.pages = self._environment.pages
         self._syncs = syncs
-        self._large, self._is_large = large, False
+        self._large, self._is_large, self._examine_at = large, False, 0
+        self._owner = partition, replica
+        self._is_deflated = False  # whether its format row allows deflated rows
         self._disk = (disk or later_on) if syncs else None
         self.checkpoints: Checkpoints | None = None
         self._walk_lock = threading.Lock()  # held while a slice of a walk runs in another thread
@@ -125,7 +132,7 @@ class LmdbStore:
         """Whether the store has reached the threshold since it was opened or replaced."""
         if not self._is_large:
             with suppress(StoreError):  # the next read or write reports the damage
-                self._is_large = self._large.includes(self._applied, self.space().live)
+                self._is_large = self._large.includes(self._applied, self.space().live, is_deflated=self._is_deflated)
         return self._is_large
 
     @is_large.setter
@@ -134,8 +141,9 @@ class LmdbStore:
 
     def get(self, key: bytes) -> bytes | None:
         """Return an item's stored bytes by its row key, or None."""
-        if self.encrypted:
-            return self.row(layout.ITEM + key)
+        if self.encrypted or self._is_deflated:
+            form, key = self._form(), layout.ITEM + key
+            return form.plain(key, self._environment.get(key, form.verify))
         return self._environment.get(layout.ITEM + key, verify_row)
 
     def collection_size(self, hash_: bytes) -> int:
@@ -150,27 +158,29 @@ class LmdbStore:
         They come from one read transaction, which ends with the iterator.
         """
         low, high = layout.row_range(start, end, index)
-        prefix_len = len(layout.row_prefix(index))
-        read = partial(rows_between, low=low, high=high, verify=self._verify, skipped=prefix_len, reverse=reverse)
-        if not self.encrypted:
-            return self._environment.scan(read)
-        open_rows = self.keys.require().open_rows
+        prefix = layout.row_prefix(index)
 
-        def decrypt(reading: Transaction) -> Iterator[Row]:
-            with closing(read(reading)) as rows:
-                yield from open_rows(rows, low[:prefix_len], UNREADABLE)
+        def read(reading: Transaction) -> Rows:
+            if not (self.encrypted or self._is_deflated):
+                return rows_between(reading, low, high, verify_row, skipped=len(prefix), reverse=reverse)
+            form = self._form()
+            rows = rows_between(reading, low, high, form.verify, skipped=len(prefix), reverse=reverse)
+            return form.plain_items(rows, prefix)
 
-        return self._environment.scan(decrypt)
+        if self.encrypted:
+            self.keys.require()
+        return self._environment.scan(read)
 
     def read_page(self, low: bytes, high: bytes, rows_max: int, size_max: int, *, reverse: bool) -> ItemPage:
         """Return a page of items or index entries, faster than `scan` would."""
+        form = self._form() if self.encrypted or self._is_deflated else None
 
         def read(reading: Transaction) -> ItemPage:
-            rows = rows_between(reading, low, high, self._verify if self.encrypted else verify_row, reverse=reverse)
+            rows = rows_between(reading, low, high, verify_row if form is None else form.verify, reverse=reverse)
             try:
-                if self.encrypted:
-                    return self.keys.read_page(rows, low, high, rows_max, size_max)
-                return codec.open_page(islice(rows, rows_max), size_max)
+                if form is None:
+                    return codec.open_page(islice(rows, rows_max), size_max)
+                return form.read_page(rows, low, high, rows_max, size_max)
             finally:
                 rows.close()
 
@@ -181,7 +191,7 @@ class LmdbStore:
         if tallies.is_tallied(key) and isinstance(self._environment, Environment):  # only a disk hides rows
             self._read(partial(tallies.require_group, key=key))
         value = self._environment.get(key, self._verifier_for(key))
-        return self.keys.decrypt(key, value) if self.encrypted else value
+        return self._form().plain(key, value) if self.encrypted or self._is_deflated else value
 
     def rows(self, low: bytes, high: bytes) -> Generator[tuple[bytes, bytes], None, None]:
         """Yield the rows of any kind with low <= full store key < high."""
@@ -194,12 +204,24 @@ class LmdbStore:
     def _checked_rows(
         self, read: Callable[[Transaction], Generator[Row, None, None]], low: bytes, high: bytes
     ) -> Generator[Row, None, None]:
-        """Yield the rows of `read`, checked for completeness against their tallies, and decrypted."""
-        if isinstance(self._environment, MemoryEnvironment):
-            rows = self._environment.scan(read)
-        else:
-            rows = self._environment.scan(lambda reading: tallies.complete_rows(reading, read(reading), low, high))
-        return self.keys.decrypt_all(rows) if self.encrypted else rows
+        """Yield the plain rows of `read`, checked for completeness against their tallies."""
+
+        def checked(reading: Transaction) -> Rows:
+            if isinstance(self._environment, MemoryEnvironment):
+                return self._plain_rows(read(reading))
+            return self._plain_rows(tallies.complete_rows(reading, read(reading), low, high))
+
+        return self._environment.scan(checked)
+
+    def _plain_rows(self, rows: Rows) -> Rows:
+        """Decrypt and inflate stored rows of any kinds, in any order. Any thread may iterate over the result.
+
+        Call this once the rows' transaction has begun, since an earlier state may have had no deflated rows.
+        """
+        return self._form().plain_rows(rows) if self.encrypted or self._is_deflated else rows
+
+    def _form(self) -> RowForm:
+        return RowForm(self.keys if self.encrypted else None, self._is_deflated)
 
     def _read(self, read: Callable[[Transaction], T]) -> T:
         """Run `read` in a read transaction, and return its result."""
@@ -218,11 +240,11 @@ class LmdbStore:
         return _verify_meta if key[0] in tallies.GROUPS else self._verify
 
     def _verify(self, key: bytes, stored: bytes) -> None:
-        """Check a row's checksum. An encrypted row is decrypted first, or skipped if the keys are missing."""
-        if not (self.encrypted and key[0] in ENCRYPTED_KINDS):
+        """Check a stored row's checksum."""
+        if self.encrypted or self._is_deflated:
+            self._form().verify(key, stored)
+        else:
             verify_row(key, stored)
-        elif self.keys.cipher is not None:
-            verify_row(key, self.keys.decrypt(key, stored) or b"")
 
     def applied(self) -> Applied:
         """Return the applied position and counts, from memory."""
@@ -234,34 +256,47 @@ class LmdbStore:
             raise ValueError(f"position {batch.applied.position} is applied after {self._applied.position}")
         if isinstance(self._environment, MemoryEnvironment) and self._environment.is_full:
             self.persist()
-        row_sum, moved = self._environment.write(partial(self._write, batch), self._end_walk)
+        deflates = False
+        if self._is_large or batch.applied.position >= self._examine_at or batch.has_blocks:
+            deflates, self._examine_at = self._deflates(), batch.applied.position + EXAMINED_ENTRIES
+        row_sum, moved = self._environment.write(partial(self._write, batch, deflates), self._end_walk)
+        self._is_deflated |= deflates
         self._applied = batch.applied
         self.encrypted |= batch.encrypts
         self._sum.take(row_sum, moved)
         if batch.has_blocks and self.checkpoints is not None:
             self.checkpoints.has_loaded = True
 
-    def _write(self, batch: WriteBatch, writing: lmdb.Transaction[bytes]) -> tuple[int, Moved]:
+    def _deflates(self) -> bool:
+        return self.is_large and self._large.may_deflate()
+
+    def _write(self, batch: WriteBatch, deflates: bool, writing: lmdb.Transaction[bytes]) -> tuple[int, Moved]:
         """Write the rows; return the new row sum and each row's part in its change."""
         moved: Moved = []
-        is_encrypted = self.encrypted or batch.encrypts
-        rows = _EncryptedWrites(writing, self.keys) if is_encrypted else writing
-        put, replace, pop, tally_changes = writing.put, rows.replace, rows.pop, tallies.TallyChanges()
+        is_encrypted, form = self.encrypted or batch.encrypts, None
+        if is_encrypted or deflates or self._is_deflated:
+            form = RowForm(self.keys if is_encrypted else None, deflates or self._is_deflated, deflates)
+            if deflates and not self._is_deflated:
+                writing.put(layout.FORMAT_KEY, layout.format_row(*self._owner, deflated=True))
+        put, replace, pop, tally_changes = writing.put, writing.replace, writing.pop, tallies.TallyChanges()
         if batch.has_blocks and self._may_append(batch, writing):  # a bulk load in key order
-            moved = self._append(batch, writing, is_encrypted=is_encrypted)
+            moved = self._append(batch, writing, form)
         else:
             for item, value in sorted(batch.items.items()):  # neighbours share pages in the CPU's cache
                 key = layout.ITEM + item
-                before = pop(key) if value is None else replace(key, value)
+                if form is None:
+                    before = pop(key) if value is None else replace(key, value)
+                else:
+                    before = form.summed(key, pop(key) if value is None else replace(key, form.stored(key, value)))
                 moved.append((key, item_moved(key, before, value)))
         for key, value in layout.other_rows(batch):
-            stored = self.keys.encrypt(key, value) if is_encrypted and value is not None else value
-            before = writing.pop(key) if stored is None else writing.replace(key, stored)
+            stored = value if form is None or value is None else form.stored(key, value)
+            before = pop(key) if stored is None else replace(key, stored)
             if tallies.is_tallied(key):
                 tally_changes.move(key, before, stored)
             if is_summed(key):
-                plain = self.keys.decrypt(key, before) if is_encrypted else before
-                moved.append((key, row_hash(key, value) - row_hash(key, plain)))
+                before = before if form is None else form.summed(key, before)
+                moved.append((key, row_hash(key, value) - row_hash(key, before)))
         if is_encrypted:
             row_sum, row = self._sum.encrypted_after(moved, self.keys)
             if row is not None:  # None without the encryption keys, when the sum is unchanged
@@ -283,10 +318,10 @@ class LmdbStore:
         with writing.cursor() as cursor:
             return cursor.last() and cursor.key() < layout.ITEM + min(batch.items)
 
-    def _append(self, batch: WriteBatch, writing: lmdb.Transaction[bytes], *, is_encrypted: bool) -> Moved:
+    def _append(self, batch: WriteBatch, writing: lmdb.Transaction[bytes], form: RowForm | None) -> Moved:
         """Write the items behind the last row. That takes half the time of inserting them, and fills each page."""
         rows = [(layout.ITEM + item, value) for item, value in sorted(batch.items.items()) if value is not None]
-        stored = [(key, self.keys.encrypt(key, value)) for key, value in rows] if is_encrypted else rows
+        stored = rows if form is None else [(key, form.stored(key, value)) for key, value in rows]
         with writing.cursor() as cursor:
             _, added = cursor.putmulti(stored, append=True)
         if added != len(rows):
@@ -375,8 +410,16 @@ class LmdbStore:
         return self._environment.space()
 
     def copy(self, *, packed: bool = False) -> LmdbCopy:
-        """Start a point-in-time copy. Its read transaction lasts until it is closed, so the file may grow meanwhile."""
-        return self._on_disk().copy(layout.decode_applied(self.row(layout.APPLIED_KEY)), packed=packed)
+        """Start a point-in-time copy. Its read transaction lasts until it is closed, so the file may grow meanwhile.
+
+        The packed copy of a large store has its plain rows deflated, unless their encryption keys are missing.
+        """
+        convert = None
+        if packed and self._deflates() and not (self.encrypted and self.keys.cipher is None):
+            keys = copy.copy(self.keys) if self.encrypted else None  # a copy that has begun keeps its cipher
+            convert = RowForm(keys, inflates=True, deflates=True).deflated_copy
+        applied = layout.decode_applied(self.row(layout.APPLIED_KEY))
+        return self._on_disk().copy(applied, packed=packed, convert=convert)
 
     def pin(self) -> PinnedFile:
         """Pin the present state of the file, so that it can be sent as it lies there."""
@@ -387,7 +430,8 @@ class LmdbStore:
         self._end_walk()
         self._environment, other._environment = other._environment, self._environment
         self._applied, self._sum, other._sum = other._applied, other._sum, self._sum
-        self.encrypted, self.pages, self._is_large = other.encrypted, other.pages, False
+        self.encrypted, self._is_deflated, self.pages = other.encrypted, other._is_deflated, other.pages
+        self._is_large, self._examine_at = False, 0
         self._on_disk().renamed(file)
         if self._disk is not None:  # the caller has revoked the checkpoint, so no `resume` is needed, which could fail
             self.checkpoints = self._on_disk().keep_checkpoints(self._disk, file.rpartition("/")[0])
@@ -427,7 +471,8 @@ class LmdbStore:
         if found is None and self._has_rows_besides(b""):
             raise StoreBroken(f"{path} has rows, but no format")
         outdated = [] if found is None else found.outdated(path)
-        ours = layout.format_row(partition, replica)
+        self._is_deflated = found is not None and layout.DEFLATED in found.versions
+        ours = layout.format_row(partition, replica, deflated=self._is_deflated)
         if row == ours:
             return
 
@@ -444,20 +489,6 @@ class LmdbStore:
             writing.put(layout.FORMAT_KEY, ours)
 
         self._environment.write(convert, self._end_walk)
-
-
-class _EncryptedWrites:
-    """Wraps a write transaction's `replace` and `pop`, so that they take and return plain values."""
-
-    def __init__(self, writing: lmdb.Transaction[bytes], keys: ReplicaKeys) -> None:
-        self._writing, self._encrypt, self._decrypt = writing, keys.encrypt, keys.decrypt
-
-    def replace(self, key: bytes, value: bytes) -> bytes | None:
-        before = self._writing.replace(key, self._encrypt(key, value))
-        return before and self._decrypt(key, before)
-
-    def pop(self, key: bytes) -> bytes | None:
-        return self._decrypt(key, self._writing.pop(key))
 
 
 def _verify_meta(key: bytes, value: bytes) -> None:

@@ -34,7 +34,7 @@ MAY_IMPORT = {
     },
     "api": {"dynamo", "cluster", "formats", *LIBRARIES, "httptools", "isal", "lark"},
     "router": {"dynamo", "cluster", "formats", "api", *LIBRARIES, "uvloop"},
-    "storagenode": {*BASE, *LIBRARIES, "backports", "compression", "lmdb", "numpy"},
+    "storagenode": {*BASE, *LIBRARIES, "backports", "compression", "isal", "lmdb", "numpy"},
     "autoadmin": {*BASE, *LIBRARIES, "lmdb"},
     "replicator": {*BASE, *LIBRARIES},
     "trizone": {
@@ -96,6 +96,7 @@ ONLY_IN = {
     "isal": (
         "trizone/cluster/archive/encoding.py",
         "trizone/dynamo/checksum.py",
+        "storagenode/storage/deflated_rows.py",
         "trizone/api/http/content_coding.py",
         "trizone/formats/streams.py",
         "trizone/formats/export_writer.py",

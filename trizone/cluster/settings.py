@@ -172,7 +172,10 @@ class StorageNodeSettings(Settings, frozen=True, kw_only=True, forbid_unknown_fi
     """The node's [rate limit](disks.md#rebuild-speed) for copying snapshots. The default does not limit an idle node;
     any other value does."""
     large_store_bytes: Bytes = DEFAULT_LARGE_STORE_BYTES
-    """The size from which a replica's store counts as large, and is worth frequent checkpoints."""
+    """The size from which a replica's store counts as large, and is compressed and checkpointed more often."""
+    compress_large_stores: bool = True
+    """Whether large stores [compress](disks.md#compression) the items that they write. Those that are already
+    compressed stay readable."""
     rejoin_after_removal: bool = False
     """A removed node that is started again sets its data aside, and [joins as a new
     node](operations.md#bring-a-removed-node-back)."""

@@ -59,6 +59,11 @@ def is_tallied(key: bytes) -> bool:
     return key[0] in GROUPS and key >= _FIRST
 
 
+def counts_alike(key: bytes, value: bytes, other: bytes) -> bool:
+    """Return whether one stored value may replace another without a change of any tally. Not for named rows."""
+    return not is_tallied(key) or value[:_CHECKSUM_BYTES] == other[:_CHECKSUM_BYTES]
+
+
 class TallyChanges:
     """What one transaction adds to the tallies."""
 

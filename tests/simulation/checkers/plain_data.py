@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import re
+import zlib
 from collections.abc import Iterator, Mapping
-from contextlib import closing
+from contextlib import closing, suppress
 from typing import Final
 
 from tests.simulation.harness.cluster import NodeMember, SimulatedCluster
@@ -11,16 +13,27 @@ from tests.support.markers import decoded
 
 MARKER: Final = b'{"S":"'
 """Every item has a string attribute, and nothing else on a node has this form."""
+_DEFLATED_ITEM: Final = re.compile(rb"\x81(?=[\x00\x02].{5}\x00.{24}(.{1,400}))", re.DOTALL)
+"""Its version, flags, origin, a size below 16 MiB, the rest of its head, and the start of its stream."""
+
+
+def shows_item(data: bytes) -> bool:
+    """Return whether the bytes hold an item as it is, or deflated."""
+    for found in _DEFLATED_ITEM.finditer(data):
+        with suppress(zlib.error):
+            if MARKER in zlib.decompressobj(-15).decompress(found[1]):
+                return True
+    return MARKER in data
 
 
 def plain_copies(member: NodeMember) -> Iterator[str]:
     """The files and stores of a node that show an item, also in free pages and spare segments."""
     for path in member.disk.files():
         with closing(member.disk.open(path)) as file:
-            if MARKER in file.read_at(0, file.size()):
+            if shows_item(file.read_at(0, file.size())):
                 yield f"{member.name} shows an item in {path}"
     for real in sorted(member.folder.rglob("*")) if member.folder is not None else ():
-        if real.is_file() and MARKER in real.read_bytes():
+        if real.is_file() and shows_item(real.read_bytes()):
             yield f"{member.name} shows an item in {real.parent.name}/{real.name}"
     for ids, store in member.memory_stores._stores.items():
         if any(MARKER in value for value in store._rows.values()):

@@ -24,7 +24,7 @@ from tests.simulation.harness.agreed_log import AgreedLog
 from tests.simulation.harness.keys import SimulatedKeys
 from tests.simulation.harness.network import SimulatedNetwork, SimulatedTransport
 from tests.simulation.harness.shape import Shape
-from tests.simulation.harness.stores import LARGE_STORE_BYTES, OFTEN, WatchedStores
+from tests.simulation.harness.stores import OFTEN, WatchedStores, large_store_bytes
 from tests.simulation.harness.trace import Trace
 from tests.support.power_cuts import PowerCutDisk
 from tests.support.simulated.disk import SimulatedDisk
@@ -182,7 +182,7 @@ class NodeMember(Member):
             data="data",
             listen=f"{name}:{NODE_PORT}",
             auto_admins=cluster.auto_admin_addresses,
-            **{"large_store_bytes": LARGE_STORE_BYTES, **settings},
+            **{"large_store_bytes": large_store_bytes(cluster.seed), **settings},
         )
 
     def _begin(self, process: Process, transport: SimulatedTransport) -> None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import threading
 from collections.abc import Mapping
 from functools import partial
 from hashlib import sha256
@@ -36,7 +37,7 @@ class SimulatedKeys:
         """The ring for one life of a member."""
         if not self.configured:
             return None
-        return KeyRing(_Connection(self, member), clock, SeededRandom(self.random.getrandbits(62)), CHECK_SECONDS)
+        return KeyRing(_Connection(self, member), clock, _RandomByThread(self.random.getrandbits(62)), CHECK_SECONDS)
 
     def unlock(self, member: str) -> Unlock:
         """A router's access to the keys in the archive."""
@@ -46,6 +47,10 @@ class SimulatedKeys:
         """Every key works for everybody."""
         self.disabled.clear()
         self.cut_off.clear()
+
+
+class _RandomByThread(SeededRandom, threading.local):
+    """Each thread draws on its own. A store's copy encrypts rows in a real one, at moments that no seed decides."""
 
 
 class _Connection:

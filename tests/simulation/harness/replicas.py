@@ -2,7 +2,10 @@
 
 from __future__ import annotations
 
+import asyncio
+
 from tests.simulation.harness.snapshot_cluster import SnapshotCluster
+from tests.support.waiting import until
 from trizone.storagenode.replicas.hosted import HostedReplica
 
 
@@ -50,3 +53,17 @@ def installed(made: SnapshotCluster, name: str) -> int:
 
 def replica(made: SnapshotCluster, name: str) -> HostedReplica:
     return made.hosted(name)[0]
+
+
+def newest(made, name):
+    hosted = replica(made, name)
+    return made.node(name).node.snapshots.copier._folder.newest(hosted.partition_id, hosted.replica.replica)
+
+
+async def replace_disk(made, name):
+    await made.node(name).crash()
+    made.node(name).lose_disk()
+    made.node(name).start()
+    await asyncio.sleep(1)
+    assert await until(lambda: made.node(name).hosted_all(), 20)
+    await made.settle()

@@ -14,10 +14,12 @@ from tests.simulation.harness.client import SimulatedClient
 from tests.simulation.harness.cluster import NodeMember, SimulatedCluster
 from tests.simulation.harness.noticed import noticed_errors
 from tests.simulation.harness.shape import Shape
+from tests.simulation.harness.stores import has_large_stores
 from tests.support.simulated.virtual_loop import run_virtual
 from tests.support.waiting import until
 from trizone.storagenode.replicas.hosted import HostedReplica
-from trizone.storagenode.snapshots.keeper import CHECK_INTERVAL_S, IDLE_CHECKS
+from trizone.storagenode.snapshots.compactor import COMPACT_INTERVAL_S
+from trizone.storagenode.snapshots.keeper import CHECK_INTERVAL_S, IDLE_CHECKS, REST_S
 from trizone.storagenode.storage.store import SCHEMA
 
 TABLE = "items"
@@ -28,6 +30,8 @@ SMALL = {
     "snapshot_log_bytes": 64 << 10,
     "snapshot_bytes_per_second": 4 << 20,
 }
+ROOMY = {"log_bytes_max": 64 << 20}
+AT_REST_S = REST_S + COMPACT_INTERVAL_S + 11
 PADDING = 2000
 SETTLE_SECONDS = 20.0
 
@@ -43,7 +47,9 @@ class SnapshotCluster:
         zones: tuple[int, ...] = (1, 1, 1),
         **settings: Any,
     ) -> None:
-        shape = Shape(zones, partitions, settings={**SMALL, **settings})
+        # Stories about sizes take an odd seed, since they need items that take as much room as their padding.
+        settings = {**SMALL, "compress_large_stores": has_large_stores(seed), **settings}
+        shape = Shape(zones, partitions, settings=settings)
         self.cluster = SimulatedCluster(seed, folder, routers=1, shape=shape)
         self.client = SimulatedClient(self.cluster, "client")
         self.acknowledged: dict[str, int] = {}

@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
-from contextlib import closing
+from contextlib import AbstractContextManager, closing, nullcontext
 from itertools import islice
+from math import inf
+from unittest.mock import patch
 
 from tests.support.simulated.loop_guard import note_disk_wait
-from trizone.storagenode.storage import layout
+from trizone.dynamo import codec
+from trizone.storagenode.storage import deflated_rows, layout
 from trizone.storagenode.storage.checkpoints.schedule import Schedule
 from trizone.storagenode.storage.integrity.verified_reads import rows_from
 from trizone.storagenode.storage.lmdb_store import LmdbStore
@@ -14,8 +17,23 @@ from trizone.storagenode.storage.lmdb_stores import LmdbStores
 
 OFTEN = Schedule(idle_s=0.6, age_max_s=2.0, pause_s=0.4, budget_bytes_min=128 << 10)
 """Small stores and short runs meet every rule."""
-LARGE_STORE_BYTES = 40 << 10
-"""The default of `large_store_bytes`, which some stores reach during a run."""
+
+
+def has_large_stores(seed: object) -> bool:
+    """Return whether all stores of a seed's run are large from their first row on, as for even seeds."""
+    return isinstance(seed, int) and seed % 2 == 0
+
+
+def large_store_bytes(seed: object) -> int:
+    """Return the default of that setting. In the other runs, some stores become large on the way."""
+    return 1 if has_large_stores(seed) else 40 << 10
+
+
+def deflating_small_rows(seed: object) -> AbstractContextManager[object]:
+    """Let a seed with large stores deflate every row, since most workloads' items are too small to shrink."""
+    if not has_large_stores(seed):
+        return nullcontext()
+    return patch.multiple(deflated_rows, PLAIN_BYTES_MIN=codec.HEADER_SIZE, SHARE_MAX=inf)
 
 
 class WatchedStores(LmdbStores):

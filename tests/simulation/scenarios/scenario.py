@@ -25,12 +25,15 @@ from tests.simulation.harness.leases import Leases
 from tests.simulation.harness.noticed import noticed_errors
 from tests.simulation.harness.promises import Promises
 from tests.simulation.harness.shape import REPLACE_SECONDS, Shape
+from tests.simulation.harness.stores import deflating_small_rows, has_large_stores
 from tests.simulation.harness.trace import Trace
 from tests.simulation.harness.work_costs import charged_work
 from tests.support.simulated.virtual_loop import run_virtual
+from tests.support.stored_rows import deflated_keys
 from tests.support.waiting import until
 from trizone.cluster.catalog.topology import MembershipChange
 from trizone.storagenode.core.store_errors import DAMAGE
+from trizone.storagenode.storage.lmdb_store import LmdbStore
 
 START_SECONDS = 10.0
 SERVES_AGAIN_SECONDS = 5.0
@@ -201,8 +204,18 @@ class Scenario(ABC):
     def _differences(self) -> Iterator[str]:
         try:
             yield from unequal_replicas(self.cluster)
+            yield from self._plain_large_stores()
         except DAMAGE as error:
             yield f"a store is still damaged: {error}"
+
+    def _plain_large_stores(self) -> Iterator[str]:
+        """Count the deflated rows, and name the stores that have none although the seed should deflate all."""
+        for member in self.cluster.nodes:
+            for hosted in member.hosted_all():
+                if isinstance(store := hosted.store, LmdbStore) and store.applied().items and not hosted.locked:
+                    self.cluster.totals["deflated rows"] += (count := len(deflated_keys(store)))
+                    if not count and has_large_stores(self.cluster.seed):
+                        yield f"{member.name} has no deflated row in partition {hosted.partition_id}"
 
     async def settled(self, seconds: float) -> None:
         """Wait until every partition serves with equal replicas. Raises Failed.
@@ -285,6 +298,7 @@ def run_scenario(make: Callable[[Path], R]) -> R:
         with (
             patch("os.getpid", return_value=1),
             charged_work(run._plan.work_cost),
+            deflating_small_rows(run.cluster.seed),
             noticed_errors() as errors,
             run.cluster.agreed.watch(),
             promises.watch(),

@@ -4,18 +4,13 @@ import asyncio
 
 import pytest
 
-from tests.simulation.harness.replicas import follower, installed, leader, replica
-from tests.simulation.harness.snapshot_cluster import PADDING, SMALL, TABLE, run
-from tests.support.waiting import until
+from tests.simulation.harness.replicas import follower, installed, leader, newest, replace_disk, replica
+from tests.simulation.harness.snapshot_cluster import AT_REST_S, PADDING, ROOMY, SMALL, TABLE, run
 from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.features import Feature
-from trizone.storagenode.snapshots.compactor import COMPACT_INTERVAL_S
-from trizone.storagenode.snapshots.keeper import REST_S
 
 pytestmark = pytest.mark.extended
 
-ROOMY = {"log_bytes_max": 64 << 20}
-AT_REST_S = REST_S + COMPACT_INTERVAL_S + 11
 SNAPSHOTS = "trizone.storagenode.snapshots"
 
 
@@ -25,20 +20,6 @@ def nodes(made):
 
 def full_segments(made):
     return [node.log.current_segment - node.log.oldest_segment for node in nodes(made)]
-
-
-def newest(made, name):
-    hosted = replica(made, name)
-    return made.node(name).node.snapshots.copier._folder.newest(hosted.partition_id, hosted.replica.replica)
-
-
-async def replace_disk(made, name):
-    await made.node(name).crash()
-    made.node(name).lose_disk()
-    made.node(name).start()
-    await asyncio.sleep(1)
-    assert await until(lambda: made.node(name).hosted_all(), 20)
-    await made.settle()
 
 
 @pytest.mark.rotating

@@ -5,12 +5,11 @@ from itertools import product
 
 import pytest
 
-from tests.support.simulated.machine import SeededRandom
-from trizone.cluster.encryption.envelope import TableCipher
+from tests.support.stored_rows import CIPHER, KEYS, TABLE, keys
 from trizone.cluster.wire.storage_pb2 import Query
 from trizone.dynamo import codec
 from trizone.dynamo.change import encode_change
-from trizone.dynamo.table import DataKey, KeySchema, Table, TableKeys, encode_table
+from trizone.dynamo.table import encode_table
 from trizone.replication.messages import NORMAL, Entry
 from trizone.storagenode.core.store_errors import StoreBroken, StoreLocked
 from trizone.storagenode.state.commands import codec as commands
@@ -19,22 +18,12 @@ from trizone.storagenode.state.locked import STEP_ENTRIES, LockedMachine, has_de
 from trizone.storagenode.state.partition import PartitionMachine
 from trizone.storagenode.state.query import PartitionPage, run_slice
 from trizone.storagenode.storage import layout
-from trizone.storagenode.storage.encrypted_rows import ReplicaKeys
 from trizone.storagenode.storage.integrity.verification import Verification
 from trizone.storagenode.storage.lmdb_store import LmdbStore
 from trizone.storagenode.storage.memory_store import MemoryStore
 from trizone.storagenode.storage.store import Applied, WriteBatch
 
 SECRET = b"a secret value"
-KEYS = TableKeys("id", "master", {}, (DataKey(1, b"wrapped"),))
-TABLE = Table(1, "table", 1, {"k": "S"}, KeySchema(("k",)), 0.0, encryption=KEYS)
-CIPHER = TableCipher({1: bytes(32)}, SeededRandom(1))
-
-
-def keys(*, unlocked=True):
-    made = ReplicaKeys(lambda _: CIPHER if unlocked else None)
-    made.learn(TABLE)
-    return made
 
 
 def item(key, position=1):
