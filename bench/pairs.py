@@ -23,11 +23,11 @@ from pathlib import Path
 
 import uvloop
 
-from bench.comparison import COMPARISON, TABLE_WORKLOADS
+from bench.comparison import COMPARISON, TABLE_WORKLOADS, TableWorkload
 from bench.harness.calls import prepare
 from bench.harness.load import all_of, counts, for_seconds, run
 from bench.harness.modes import MODES, add_modes
-from bench.harness.requests import ITEMS, QUERY_PARTITIONS, TOKEN, Requests, create_table, item_of, key_of
+from bench.harness.requests import ITEM_BYTES, ITEMS, QUERY_PARTITIONS, TOKEN, Requests, create_table, item_of, key_of
 from bench.harness.server import cpu_by_process, cpu_seconds, exiting_on_sigterm, settle
 
 ROOT = Path(__file__).resolve().parents[1]
@@ -84,6 +84,10 @@ WORKLOADS = {
     "index-query": _query_index,
     "index-put": COMPARISON["put 1 KB"],
 }
+OWN_TABLES = TABLE_WORKLOADS | {
+    # The items of "query" are too small for a large store to deflate them.
+    "query-1kb": TableWorkload(COMPARISON["query of 20"], lambda made: made.loading_lists(ITEM_BYTES, random.Random(1)))
+}
 
 
 def median_interval(values: Sequence[float]) -> tuple[float, float]:
@@ -109,7 +113,7 @@ class Side:
             if errors := uvloop.run(run(endpoint, all_of(made.loading()), 64)).errors:
                 sys.exit(f"{errors} of the items could not be loaded.")
         self._requests = {name: made.workload(name, WORKLOADS[name]) for name, made in tables.items()}
-        self._requests |= {name: each.start(endpoint, name) for name, each in TABLE_WORKLOADS.items() if name in names}
+        self._requests |= {name: each.start(endpoint, name) for name, each in OWN_TABLES.items() if name in names}
         settle(pids)
 
     def measure(self, name: str, seconds: float) -> tuple[float, float]:
@@ -119,7 +123,7 @@ class Side:
         measured = uvloop.run(run(self._endpoint, timed, self._connections))
         if measured.errors and name != "transaction":  # transactions conflict
             sys.exit(f"{measured.errors} requests of the workload {name} failed.")
-        if "index" in name or name in TABLE_WORKLOADS:
+        if "index" in name or name in OWN_TABLES:
             settle(self._pids)
         answers = len(measured.latencies)
         return answers / measured.seconds, (cpu_seconds(self._pids) - sum(before)) / answers
@@ -177,7 +181,7 @@ def build(source: Path) -> Path:
 
 def add_options(parser: argparse.ArgumentParser, workloads: list[str]) -> None:
     """The options that shape the load. `workloads` are the default ones."""
-    parser.add_argument("--workloads", nargs="+", choices=[*WORKLOADS, *TABLE_WORKLOADS], default=workloads)
+    parser.add_argument("--workloads", nargs="+", choices=[*WORKLOADS, *OWN_TABLES], default=workloads)
     parser.add_argument("--pairs", type=int, default=20, help="(20)")
     parser.add_argument("--seconds", type=float, default=1.0, help="per measurement (1)")
     parser.add_argument("--connections", type=counts, default=[64], help="one number or several: 1,64 (64)")
