@@ -10,8 +10,8 @@ from __future__ import annotations
 
 import asyncio
 import ipaddress
-from collections.abc import Callable
-from contextlib import suppress
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
 from typing import Any, Final, NamedTuple
 
 from trizone.cluster.net import grpc_security  # noqa: F401 (it must configure gRPC's core before that is loaded)
@@ -46,10 +46,19 @@ class PeerConnection:
         self._call_ended = asyncio.Event()
 
     def track(self, call: Any) -> Any:
-        """Note a call or stream that has just been started on the channel, and return it."""
+        """Note a stream that has just been started on the channel, and return it."""
         self._calls.add(call)
         call.add_done_callback(self._forget)
         return call
+
+    @contextmanager
+    def tracking(self, call: Any) -> Iterator[None]:
+        """Note a call during the block. A callback would form a cycle with it, and so keep its reply in memory."""
+        self._calls.add(call)
+        try:
+            yield
+        finally:
+            self._forget(call)
 
     def _forget(self, call: Any) -> None:
         self._calls.discard(call)

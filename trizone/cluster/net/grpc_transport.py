@@ -388,8 +388,9 @@ class GrpcTransport:
         try:
             connection = self._channels.get(self._target(address, method, to))
             path, metadata = self._addressed(method, to)
-            call = connection.track(connection.channel.unary_unary(path, None, None)(message, metadata=metadata))
-            answer: bytes | None = await _within(timeout_s, call)
+            call = connection.channel.unary_unary(path, None, None)(message, metadata=metadata)
+            with connection.tracking(call):
+                answer: bytes | None = await _within(timeout_s, call)
         except TimeoutError as error:
             raise TransportError(f"{method} at {address} failed: Deadline Exceeded") from error
         except (aio.AioRpcError, aio.UsageError) as error:

@@ -22,3 +22,24 @@ async def test_bulk_streams_come_from_another_port(monkeypatch):
     finally:
         await plain.close()
     assert ports[0] == ports[1] != ports[2] == ports[3]
+
+
+async def test_a_reply_is_freed_without_the_garbage_collector():
+    """A node collects so rarely that a download would fill its memory first."""
+
+    async def megabyte(_message):
+        return bytes(1 << 20)
+
+    transport = GrpcTransport()
+    server = await transport.serve("127.0.0.1:0", Handlers({"Peer/Snapshot": megabyte}))
+    tracemalloc.start()
+    try:
+        with without_garbage_collection():
+            for _ in range(10):
+                await transport.call(server.address, "Peer/Snapshot", b"", 5)
+            kept, _ = tracemalloc.get_traced_memory()
+    finally:
+        tracemalloc.stop()
+        await server.stop()
+        await transport.close()
+    assert kept < 5 << 20
