@@ -50,7 +50,7 @@ class ServerCluster:
         self.client = connect(SettingsFiles([str(folder / f"{ROUTER}.toml")]))
         self._source, self._sites = source, sites
         self._processes: dict[str, subprocess.Popen[bytes]] = {}
-        self.start_late: Callable[[], None] = lambda: None
+        self.start_late: Callable[[int], None] = lambda _memory_mib: None
 
     @property
     def nodes(self) -> list[str]:
@@ -69,7 +69,7 @@ class ServerCluster:
         """
         with ExitStack() as stack:
 
-            def start(name: str) -> None:
+            def start(name: str, memory_mib: int) -> None:
                 cgroup = stack.enter_context(memory_limit(memory_mib)) if memory_mib and name in NODES else None
                 self._processes[name] = self._start(name, self._settings(name, node_settings), cgroup)
                 stack.callback(_kill, self._processes[name])
@@ -78,7 +78,7 @@ class ServerCluster:
             self.start_late = partial(start, late)
             for name in LISTEN:
                 if name != late:
-                    start(name)
+                    start(name, memory_mib)
             self.wait_until(self._serves, "the cluster to start")
             yield
 
@@ -123,7 +123,7 @@ class ServerCluster:
         """Return all values of one metric, of these nodes or else of all."""
         try:
             pages = "".join(_get(node, "/metrics") for node in nodes or self.nodes)
-        except ConnectionResetError:
+        except OSError:
             time.sleep(1)  # until a killed process has ended
             self.require_alive()
             raise

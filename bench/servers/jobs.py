@@ -55,9 +55,9 @@ def _remove_state(cluster: ServerCluster, _: Mapping[str, object]) -> None:
         shutil.rmtree(cluster.folder / REBUILT / "data" / name)
 
 
-def _start_rebuilt(cluster: ServerCluster) -> None:
+def _start_rebuilt(cluster: ServerCluster, memory_mib: int) -> None:
     """Start the emptied node, and return when it has read its log and begins to fetch."""
-    cluster.start_late()
+    cluster.start_late(memory_mib)
     while "needs a snapshot from its leader" not in cluster.log(REBUILT):
         cluster.require_alive()
         time.sleep(0.01)
@@ -185,7 +185,7 @@ class ServerJob(NamedTuple):
     """`run` gets the number of the table's items. `prepare` gets the stopped cluster, and the nodes' settings.
 
     `upkeep` names the settings that return to their defaults. Such a job begins by itself when the nodes start.
-    The node `late` is started by `begin`, which returns when the measurement is to begin.
+    The node `late` is started by `begin`, which gets its memory, and returns when the measurement is to begin.
     """
 
     run: Callable[[ServerCluster, int], Progress]
@@ -193,7 +193,7 @@ class ServerJob(NamedTuple):
     upkeep: tuple[str, ...] = ()
     prepare: Callable[[ServerCluster, Mapping[str, object]], None] | None = None
     late: str = ""
-    begin: Callable[[ServerCluster], None] | None = None
+    begin: Callable[[ServerCluster, int], None] | None = None
 
 
 JOBS = {

@@ -86,7 +86,7 @@ class ServerRound:
                 next_put = self.dataset.table(LARGE, seed=f"{self.number} job").any_put
                 puts = stack.enter_context(arriving(ENDPOINT, rate, self.number, 1, next_put))
             if job.begin:
-                job.begin(counters.cluster)
+                job.begin(counters.cluster, self.options.rebuilt_memory or self.options.memory)
             began = time.monotonic()
             with counters.counting(from_start=bool(job.upkeep)) as used:
                 for done in progress:

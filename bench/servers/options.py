@@ -40,6 +40,7 @@ def make_parser(description: str) -> argparse.ArgumentParser:
     add("--own-data", action="store_true", help="each checkout loads its own data, instead of the first for all")
     add = parser.add_argument_group("servers").add_argument
     add("--memory", type=_number(int, 0), default=128, metavar="MIB", help="of a node; 0: no limit, warm stores (128)")
+    add("--rebuilt-memory", type=_number(int, 1), metavar="MIB", help="of the node that is rebuilt (as --memory)")
     add("--disk-ms", type=_number(float, 0), default=1, help="a volume's latency (1)")
     add("--iops", type=_number(int, 1), default=3_000, help="a volume's requests a second (3000)")
     add("--disk-megabytes", type=_number(float, 1), default=125, help="a volume's MB a second (125)")
