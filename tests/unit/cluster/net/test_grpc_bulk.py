@@ -1,5 +1,7 @@
 """Which calls share a TCP connection."""
 
+import tracemalloc
+
 from tests.support.fakes.router import ManualClock
 from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.identity.checked_transport import CheckedTransport
@@ -7,6 +9,7 @@ from trizone.cluster.net.envelope import Envelope
 from trizone.cluster.net.grpc_security import Gate
 from trizone.cluster.net.grpc_transport import GrpcTransport
 from trizone.cluster.net.transport import Handlers
+from trizone.cluster.runtime.imports import without_garbage_collection
 from trizone.cluster.settings import RouterSettings
 
 
