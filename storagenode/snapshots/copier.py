@@ -237,7 +237,7 @@ class SnapshotCopier:
 
         async def copy_ahead(cost: int) -> None:
             await self.pace.take(cost)
-            await chunks.advance(inf if walk is None else walk.rows + SLICE_ROWS)
+            await chunks.advance(inf if walk is None else walk.found.rows + SLICE_ROWS)
 
         try:
             if hosted.allows(StorePurpose.VERIFY_SNAPSHOT):

@@ -1,6 +1,6 @@
 """Verifies all rows of a store in the background.
 
-A *walk* (`RowWalk`) reads the rows slice by slice in a worker thread, while the store is still written. It checks and
+A *walk* (`RowWalk`) reads the rows in slices, in a worker thread, while the store is still written. It checks and
 sums them, and `require_intact` then compares that sum with the store's own. A walk is `whole` once it has seen the last
 row, and `void` if it cannot go on, as when the store was replaced. Snapshots, repairs and the scrub use it.
 """
@@ -64,7 +64,7 @@ async def require_whole(
         async for _ in steps(store, executor, pages, walk):
             if walk.whole:
                 require_intact(walk, store)
-            work = walk.rows * COPIED_ROW_BYTES
+            work = walk.found.rows * COPIED_ROW_BYTES
             await pause(work - done)
             done = work
         if not walk.whole:

@@ -133,7 +133,8 @@ class LmdbCopy:
         self.closed = False
         self._reason = "it was closed"
         self._translate = translate
-        self._piped = Piped("lmdb-copy", write, finished)
+        self._finished = finished
+        self._piped = Piped("lmdb-copy", write)
 
     @property
     def row_bytes(self) -> int:
@@ -156,6 +157,7 @@ class LmdbCopy:
     def close(self) -> None:
         """End it, and with it its read transaction."""
         self._piped.close()
+        self._finished()  # not on its thread, whose timing would decide which pages the next writes get
         self.closed = True
 
     def interrupt(self, reason: str) -> None:

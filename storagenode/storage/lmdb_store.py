@@ -17,7 +17,7 @@ import threading
 from collections.abc import Callable, Generator
 from contextlib import closing, suppress
 from functools import partial
-from itertools import chain, islice
+from itertools import islice
 from typing import Final, TypeVar
 
 import lmdb
@@ -30,18 +30,17 @@ from trizone.storagenode.storage.checkpoints.keeping import Checkpoints
 from trizone.storagenode.storage.encrypted_rows import ItemPage, ReplicaKeys
 from trizone.storagenode.storage.formats import read_format
 from trizone.storagenode.storage.integrity import tallies
-from trizone.storagenode.storage.integrity.own_rows import verify_own_rows
 from trizone.storagenode.storage.integrity.verified_reads import (
     Row,
     Transaction,
     Verify,
-    reachable_rows,
     rows_between,
     rows_from,
 )
 from trizone.storagenode.storage.large_stores import LargeStores
 from trizone.storagenode.storage.lmdb_copy import LmdbCopy
 from trizone.storagenode.storage.lmdb_environment import Environment
+from trizone.storagenode.storage.lmdb_walks import WalkReader, new_walk
 from trizone.storagenode.storage.map_size import FIRST_MAP_BYTES
 from trizone.storagenode.storage.memory_environment import MemoryEnvironment
 from trizone.storagenode.storage.pinned_file import PinnedFile
@@ -278,9 +277,10 @@ class LmdbStore:
             form = RowForm(self.keys if is_encrypted else None, deflates or self._is_deflated, deflates)
             if deflates and not self._is_deflated:
                 writing.put(layout.FORMAT_KEY, layout.format_row(*self._owner, deflated=True))
-        put, replace, pop, tally_changes = writing.put, writing.replace, writing.pop, tallies.TallyChanges()
+        put, replace, pop = writing.put, writing.replace, writing.pop
+        tally_changes = tallies.FollowedTallyChanges(moved) if self._sum.is_followed else tallies.TallyChanges()
         if batch.has_blocks and self._may_append(batch, writing):  # a bulk load in key order
-            moved = self._append(batch, writing, form)
+            moved += self._append(batch, writing, form)
         else:
             for item, value in sorted(batch.items.items()):  # neighbours share pages in the CPU's cache
                 key = layout.ITEM + item
@@ -334,47 +334,17 @@ class LmdbStore:
 
     def begin_walk(self, *, frozen: bool = False) -> RowWalk:
         """Start a walk that verifies all rows in slices: as they are now if `frozen`, or else following writes."""
-        walk = self._sum.begin_walk()
+        walk = self._sum.follow(RowWalk() if frozen else new_walk(self._environment))
         if frozen:
-            walk.freeze(self._rows_to_walk(walk), self.row_sum())
+            self._reader_for(walk).freeze(self.row_sum())
         return walk
-
-    def _rows_to_walk(self, walk: RowWalk) -> Generator[Row, None, None]:
-        low = walk.low
-
-        def read(reading: Transaction) -> Generator[Row, None, None]:
-            if low == ALL[0]:  # the first slice; `ALL` has the bounds of all keys
-                verify_own_rows(reading, self.keys)
-            return reachable_rows(reading, low)
-
-        return self._checked_rows(read, low, ALL[1])
 
     def walk_slice(self, walk: RowWalk, rows_max: int) -> Callable[[], None]:
         """Return a function that checks the walk's next slice as it is now, and that may run in any thread."""
-        walk.begin()
-        if walk.frozen is not None:
-            return partial(self._walk_frozen_slice, walk, rows_max)
-        rows = self._rows_to_walk(walk)
-        first = next(rows, None)  # opens the read transaction now, on the writer's thread
-        return partial(self._walk_slice, walk, rows, first, rows_max)
+        return self._reader_for(walk).next_slice(rows_max, self._walk_lock)
 
-    def _walk_frozen_slice(self, walk: RowWalk, rows_max: int) -> None:
-        with self._walk_lock:
-            if not walk.void and (frozen := walk.frozen) is not None:
-                walk.take(frozen.rows, rows_max)
-
-    def _walk_slice(
-        self,
-        walk: RowWalk,
-        rows: Generator[tuple[bytes, bytes], None, None],
-        first: tuple[bytes, bytes] | None,
-        rows_max: int,
-    ) -> None:
-        with self._walk_lock:
-            if walk.void:
-                return
-            with closing(rows):
-                walk.take(rows if first is None else chain((first,), rows), rows_max)
+    def _reader_for(self, walk: RowWalk) -> WalkReader:
+        return WalkReader(walk, self._environment, self.keys, self._plain_rows)
 
     def operation_ids(self, first_position: int = 0) -> Generator[OperationIdRow, None, None]:
         """Yield the operation id rows that begin at `first_position` or later, in order of position."""

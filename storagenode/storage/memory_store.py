@@ -125,7 +125,7 @@ class MemoryStore:
 
     def begin_walk(self, *, frozen: bool = False) -> RowWalk:
         """A walk over all rows."""
-        walk = self._sum.begin_walk()
+        walk = self._sum.follow(RowWalk())
         if frozen:
             walk.freeze(self.rows(*ALL), self.row_sum())
         return walk

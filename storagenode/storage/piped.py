@@ -15,13 +15,12 @@ PIPE_BYTES: Final = 1 << 20
 class Piped:
     """Runs `write(descriptor)` in its own thread, which blocks until the data is read.
 
-    That thread calls `finished` when it ends, even on error. Any thread may call `read` and `close`.
+    Any thread may call `read` and `close`.
     """
 
-    def __init__(self, name: str, write: Callable[[int], int | None], finished: Callable[[], object]) -> None:
+    def __init__(self, name: str, write: Callable[[int], int | None]) -> None:
         self.result: int | None = None
         self._write = write
-        self._finished = finished
         self._error: Exception | None = None
         self._lock = threading.Lock()
         self._read_from, self._write_to = large_pipe(PIPE_BYTES)
@@ -58,5 +57,4 @@ class Piped:
         except Exception as error:  # raised again in the reader
             self._error = error.with_traceback(None)  # a cycle would keep what `write` holds, such as a reader slot
         finally:
-            self._finished()
             os.close(self._write_to)

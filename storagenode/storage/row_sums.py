@@ -8,8 +8,8 @@ For items and local index entries it covers only the key and header. The header'
 items cost no more than small ones.
 
 A store computes its new sum with `RowSum.after`, and calls `RowSum.take` once the write has succeeded. A `RowWalk` is
-the full scan. A *whole key* begins with one byte for the kind of row (`layout.py`). A *locked* replica lacks its
-encryption keys, and stores log entries unapplied (*deferred*).
+the full scan, which `integrity/file_walk.py` makes in the order of the file. A *whole key* begins with one byte for the
+kind of row (`layout.py`). A *locked* replica lacks its encryption keys, and stores log entries unapplied (*deferred*).
 """
 
 from __future__ import annotations
@@ -17,9 +17,10 @@ from __future__ import annotations
 import struct
 from collections.abc import Generator, Iterable, Iterator
 from contextlib import closing
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from hashlib import blake2b
 from itertools import chain, islice
+from math import inf
 from typing import Final, NamedTuple, Protocol, TypeAlias
 from weakref import WeakSet
 
@@ -28,6 +29,8 @@ from trizone.dynamo.change import decode_change
 from trizone.storagenode.core.store_errors import DAMAGE, StoreBroken
 from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.encrypted_rows import ReplicaKeys, record_in
+from trizone.storagenode.storage.integrity.tallies import BALANCE_SHIFT
+from trizone.storagenode.storage.paging.lookups import RowLookup, RowRange
 
 _PERSON: Final = b"trizone rows 1"
 """BLAKE2b's personalisation: these hashes are like no others. The number is the version of what is hashed."""
@@ -45,8 +48,13 @@ SLICE_BYTES_MAX: Final = 4 << 20
 _ALL_LOW: Final = b"\x00"
 _ALL_HIGH: Final = b"\xff" * 8
 
+KeyRange: TypeAlias = tuple[bytes, bytes]
+"""The whole keys with low <= key < high."""
 Moved: TypeAlias = list[tuple[bytes, int]]
-"""(whole key, by how much the sum changes) of the rows that a write changed."""
+"""(whole key, by how much the sum changes) of the rows that a write changed.
+
+While a walk runs, it also has the changes of the tallies' balance. They are multiples of `MODULUS`.
+"""
 
 
 def is_summed(key: bytes) -> bool:
@@ -105,59 +113,32 @@ class FrozenRows(NamedTuple):
     row_sum: int
 
 
-@dataclass(eq=False)
-class RowWalk:
-    """Sums all rows during concurrent writes, keeping the sum current for the rows already visited.
-
-    It runs in slices. Call `begin` and `end` on the store's writer thread; `take` may run in another thread between
-    them.
-    """
+@dataclass(eq=False, slots=True)
+class RowCheck:
+    """What verifying some rows has found."""
 
     rows: int = 0
     size: int = 0
-    """Bytes of the keys and values looked at."""
-    damaged: list[str] = field(default_factory=list)
-    """Descriptions of the first few rows that fail their checksums."""
+    """Bytes of their keys and values."""
+    total: int = 0
+    """The sum of their hashes, and from `BALANCE_SHIFT` on that of their parts in the balance of the tallies."""
     damaged_rows: int = 0
-    whole: bool = False
-    """Whether the walk has reached the end."""
-    void: bool = False
-    """The store was replaced or closed: the walk is of no use."""
-    frozen: FrozenRows | None = None
-    """If set, the walk checks these rows, and ignores later writes."""
-    disk_reads: int = 0
-    """The reads that have fetched its pages."""
-    _sum: int = 0
-    _through: bytes = b""
-    """The last key of the slices that have ended."""
-    _during: Moved | None = None
-    """The writes since the running slice began; None between slices."""
-    _slice: tuple[bytes, int, bool] = (b"", 0, False)
-    """What `take` leaves for `end`: the slice's last key, its sum, and whether it was the last slice."""
-
-    @property
-    def low(self) -> bytes:
-        """Where the next slice begins."""
-        return self._through + b"\x00" if self._through else _ALL_LOW
+    damaged: tuple[str, ...] = ()
+    """Descriptions of the first few rows that fail their checksums."""
 
     @property
     def sum(self) -> int:
-        """The sum of the rows visited so far."""
-        return self._sum % MODULUS
+        """The row sum."""
+        return self.total % MODULUS
 
-    def freeze(self, rows: Iterator[tuple[bytes, bytes]], row_sum: int) -> None:
-        """Bind a new walk to all of the store's rows as they are now."""
-        first = list(islice(rows, 1))  # opens the read transaction
-        self.frozen = FrozenRows(chain(first, rows), row_sum)
+    @property
+    def balance(self) -> int:
+        """The balance of the tallies."""
+        return (self.total + (1 << BALANCE_SHIFT - 1)) >> BALANCE_SHIFT
 
-    def begin(self) -> None:
-        """Start a slice on the store's current view."""
-        self._during = []
-
-    def take(self, rows: Iterable[tuple[bytes, bytes]], rows_max: int) -> None:
-        """Verify and sum the next rows of that view."""
-        through, total, count, is_last = self._through, 0, 0, True
-        size, intact = 0, codec.is_intact_item
+    def take(self, rows: Iterable[tuple[bytes, bytes]], rows_max: float = inf, size_max: float = inf) -> bytes | None:
+        """Verify and sum rows. Return the last one's key if it has reached a limit, or None once there are no more."""
+        last, total, count, size, intact = None, 0, 0, 0, codec.is_intact_item
         for key, value in rows:
             if key[0] == _ITEM and intact(key[1:], value):  # nearly all rows, so `row_hash` is spelled out
                 hashed = _begun()
@@ -166,14 +147,14 @@ class RowWalk:
             else:
                 total += self._check(key, value)
             size += len(key) + len(value)
-            through = key
             count += 1
-            if count >= rows_max or size >= SLICE_BYTES_MAX:
-                is_last = False
+            if count >= rows_max or size >= size_max:
+                last = key
                 break
         self.rows += count
         self.size += size
-        self._slice = (through, total, is_last)
+        self.total += total
+        return last
 
     def _check(self, key: bytes, value: bytes) -> int:
         """Verify a row of any kind, note its damage, and return its part of the sum."""
@@ -181,14 +162,66 @@ class RowWalk:
             verify_row(key, value)
         except DAMAGE as error:
             self.damaged_rows += 1
-            if len(self.damaged) < DAMAGED_TOLD_MAX:
-                self.damaged.append(str(error))
+            self.damaged = (*self.damaged, str(error))[:DAMAGED_TOLD_MAX]
         return row_hash(key, value) if is_summed(key) else 0
+
+    def add(self, intact: RowCheck) -> None:
+        """Count further rows, none of which is damaged."""
+        self.rows += intact.rows
+        self.size += intact.size
+        self.total += intact.total
+
+
+class RowWalk:
+    """Sums all rows by key during concurrent writes, keeping the sum current for the rows already visited.
+
+    It runs in slices. Call `begin` and `end` on the store's writer thread; `take` may run in another thread between
+    them.
+    """
+
+    def __init__(self) -> None:
+        self.found = RowCheck()
+        self.low = _ALL_LOW
+        """All rows below this key are visited."""
+        self.is_new = True
+        """Whether no slice has ended yet."""
+        self.whole = False
+        """Whether the walk has reached the end."""
+        self.void = False
+        """The store was replaced or closed, or a slice has failed: the walk is of no use."""
+        self.frozen: FrozenRows | None = None
+        """If set, the walk checks these rows, and ignores later writes."""
+        self.disk_reads = 0
+        """The reads that have fetched its pages."""
+        self.written_rows = 0
+        """The rows that were written while it ran."""
+        self._during: Moved | None = None  # the writes since the running slice began; None between slices
+
+    def freeze(self, rows: Iterator[tuple[bytes, bytes]], row_sum: int) -> None:
+        """Bind a new walk to all of the store's rows as they are now."""
+        first = list(islice(rows, 1))  # opens the read transaction
+        self.frozen = FrozenRows(chain(first, rows), row_sum)
+
+    def gaps(self, rows: int) -> list[KeyRange]:  # noqa: ARG002
+        """Return the ranges that the next slice of so many rows reads, in order."""
+        return [(self.low, _ALL_HIGH)]
+
+    def lookups(self, rows: int) -> list[RowLookup]:
+        """Return what that slice will read."""
+        return [RowRange(self.low, _ALL_HIGH, rows, SLICE_BYTES_MAX)]
+
+    def begin(self) -> None:
+        """Start a slice on the store's current view."""
+        self._during = []
+
+    def take(self, rows: Iterable[tuple[bytes, bytes]], rows_max: int, high: bytes = _ALL_HIGH) -> None:
+        """Verify and sum the next rows of that view. `rows` has all that are not yet visited below `high`."""
+        last = self.found.take(rows, rows_max, SLICE_BYTES_MAX)
+        self.low = high if last is None else last + b"\x00"
 
     def end(self) -> None:
         """Merge the slice and the writes made since it began."""
-        self._through, total, self.whole = self._slice
-        self._sum += total
+        self.is_new, self.whole = False, self.low >= _ALL_HIGH
         during, self._during = self._during or [], None
         for key, change in during:
             self._settle(key, change)
@@ -197,6 +230,7 @@ class RowWalk:
         """Account for a write. During a slice this is put off, since it is not yet known how far that will get."""
         if self.frozen is not None:
             return
+        self.written_rows += len(changes)
         if self._during is not None:
             self._during += changes
             return
@@ -205,8 +239,8 @@ class RowWalk:
 
     def _settle(self, key: bytes, change: int) -> None:
         """Add a row's change if the walk has passed it. Otherwise a later slice reads its new value."""
-        if self.whole or key <= self._through:
-            self._sum += change
+        if key < self.low:
+            self.found.total += change
 
 
 DAMAGED_TOLD_MAX: Final = 3
@@ -226,6 +260,8 @@ class RowSum:
         self.value = value
         self._encrypted = encrypted
         self._walks: WeakSet[RowWalk] = WeakSet()
+        self.is_followed = False
+        """Whether a walk may be running."""
 
     def current(self, keys: ReplicaKeys) -> int:
         """The sum. Raises StoreLocked, StoreBroken."""
@@ -244,9 +280,10 @@ class RowSum:
         after = self.after(changes)
         return after, keys.encode_sum(after)
 
-    def begin_walk(self) -> RowWalk:
-        """Start a walk. It follows the writes for as long as its caller keeps it."""
-        self._walks.add(walk := RowWalk())
+    def follow(self, walk: RowWalk) -> RowWalk:
+        """Return a new walk, which now follows the writes for as long as its caller keeps it."""
+        self._walks.add(walk)
+        self.is_followed = True
         return walk
 
     def void(self) -> None:
@@ -262,7 +299,8 @@ class RowSum:
     def take(self, value: int, changes: Moved) -> None:
         """Adopt the `value` that `after` gave, now that these changes are written, and tell the running walks."""
         self.value = value
-        if self._walks:
+        if self.is_followed:
+            self.is_followed = bool(self._walks)
             for walk in self._walks:
                 walk.moved(changes)
 

@@ -140,13 +140,13 @@ class Scrub:
             async for walk in steps(hosted.store, self._executor, hosted.pages):
                 if walk.void or not hosted.allows(StorePurpose.CHECK):
                     return
-                self.rows_checked += walk.rows - rows_counted
-                rows_counted = walk.rows
+                self.rows_checked += walk.found.rows - rows_counted
+                rows_counted = walk.found.rows
                 if walk.whole:  # it has seen the last row
                     self.replicas_checked += 1
-                    self.damaged_rows += walk.damaged_rows
+                    self.damaged_rows += walk.found.damaged_rows
                     require_intact(walk, hosted.store)
-                work_before, work = work, walk.size + walk.rows * ROW_BYTES
+                work_before, work = work, walk.found.size + walk.found.rows * ROW_BYTES
                 reads_before, reads = reads, walk.disk_reads
                 waits_before, client_waits = client_waits, hosted.pages.client_waits
                 contended_reads = reads - reads_before if client_waits > waits_before else 0

@@ -50,5 +50,5 @@ def damaged_rows(store):
     while not walk.whole:
         store.walk_slice(walk, 100)()
         walk.end()
-    assert walk.damaged_rows or walk.sum == store.row_sum()
-    return walk.damaged_rows
+    assert walk.found.damaged_rows or walk.found.sum == store.row_sum()
+    return walk.found.damaged_rows

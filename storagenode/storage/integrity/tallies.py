@@ -8,6 +8,9 @@ second page.
 A row's *kind* is the first byte of its key. Each row adds 2**32 to its tally, which counts it, plus a CRC of its key
 and its checksum. The *row sum* is a different thing: one checksum over the whole store.
 
+A walk over a whole store meets the rows in any order, so it checks the *balance* instead: the sum of all rows' parts,
+minus that of all tallies, each weighted by its group. It is a multiple of 2**64 if every group is complete.
+
 Older releases copy tallies but do not update them. The row `layout.TALLIED_KEY` names the state that they belong to,
 and a store in another state is tallied again when it opens.
 """
@@ -37,6 +40,8 @@ GROUPS: Final = {
 }
 """By kind: the length of the prefix, and how many consecutive prefixes form a group."""
 GROUPS_IN_MEMORY_MAX: Final = 10_000
+BALANCE_SHIFT: Final = 192
+"""Parts of the balance are shifted beyond any sum of rows' hashes, so that a walk can add up both in one number."""
 
 _FIRST: Final = layout.meta_key(b"")
 """The rows before this key describe the store itself."""
@@ -91,6 +96,49 @@ class TallyChanges:
                 else:
                     writing.delete(key)
         writing.put(layout.TALLIED_KEY, layout.checked(_STATE.pack(position, _sum_checksum(writing))))
+
+
+class FollowedTallyChanges(TallyChanges):
+    """Its `write` also appends to `moved` the key of each row and tally, and its change of the balance."""
+
+    def __init__(self, moved: list[tuple[bytes, int]]) -> None:
+        super().__init__()
+        self._moved = moved
+        self._rows: list[tuple[bytes, int]] = []
+
+    def move(self, key: bytes, before: bytes | None, after: bytes | None) -> None:
+        """Count the change of a tallied row's stored value. None stands for no row."""
+        super().move(key, before, after)
+        self._rows.append((key, balance_of(key, after) - balance_of(key, before)))
+
+    def write(self, writing: Transaction, position: int) -> None:
+        """Update the tallies. The transaction has written the row sum of `position`."""
+        super().write(writing, position)
+        self._moved += self._rows
+        self._moved += [(layout.TALLY + start, -_weight(start) * change) for start, change in self.by_group.items()]
+
+
+def balance_of(key: bytes, value: bytes | None) -> int:
+    """Return the part that a stored row of any kind has in the balance."""
+    if value is None:
+        return 0
+    if key.startswith(layout.TALLY):
+        return -_weight(key[len(layout.TALLY) :]) * int.from_bytes(value, "little")
+    if not is_tallied(key):
+        return 0
+    covered = value if key[0] == _NAMED else value[:_CHECKSUM_BYTES]
+    return _weight(group_of(key)[0]) * (_ONE_ROW + crc32(key + covered))
+
+
+def require_balanced(balance: int) -> None:
+    """Raise StoreBroken unless the balance of all of a store's rows shows that its groups are complete."""
+    if balance % _MODULUS:
+        raise StoreBroken(_MISMATCH)
+
+
+def _weight(start: bytes) -> int:
+    """Return an odd factor for a group, so that a row under another group's key unbalances both."""
+    return (2 * crc32(start) + 1) << BALANCE_SHIFT
 
 
 def are_current(reading: Transaction, position: int) -> bool:

@@ -12,6 +12,7 @@ from typing import Final
 
 from trizone.dynamo.codec import CorruptItem
 from trizone.storagenode.core.store_errors import StoreBroken
+from trizone.storagenode.storage.integrity.tallies import require_balanced
 from trizone.storagenode.storage.paging.probe import RowProbe
 from trizone.storagenode.storage.row_sums import RowWalk
 from trizone.storagenode.storage.store import Store
@@ -50,8 +51,10 @@ def expect_step(verification: Verification | None, rows: int, probe: RowProbe) -
 
 def require_intact(walk: RowWalk, store: Store) -> None:
     """Judge a complete walk. Raises StoreBroken if any row may be wrong, and CorruptItem if only known ones are."""
-    damaged = f"{walk.damaged_rows} rows are damaged ({walk.damaged[0]})" if walk.damaged else ""
-    if walk.sum != (store.row_sum() if walk.frozen is None else walk.frozen.row_sum):
-        raise StoreBroken(f"{walk.rows} rows are not those that were written" + (damaged and f", and {damaged}"))
+    found = walk.found
+    require_balanced(found.balance)
+    damaged = f"{found.damaged_rows} rows are damaged ({found.damaged[0]})" if found.damaged else ""
+    if found.sum != (store.row_sum() if walk.frozen is None else walk.frozen.row_sum):
+        raise StoreBroken(f"{found.rows} rows are not those that were written" + (damaged and f", and {damaged}"))
     if damaged:
         raise CorruptItem(damaged)

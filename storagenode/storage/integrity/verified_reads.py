@@ -82,12 +82,15 @@ def rows_from(reading: Transaction, low: bytes) -> Iterable[Row]:
     return rows
 
 
-def reachable_rows(reading: Transaction, low: bytes) -> Generator[Row, None, None]:
-    """The rows from `low` on, each of which a lookup from the root must find too."""
+def reachable_rows(reading: Transaction, low: bytes, high: bytes | None) -> Generator[Row, None, None]:
+    """The rows from `low` on, and below `high` if given. Lookups from the root must find them and their neighbours."""
     find, last = reading.get, b""
+    _neighbours(reading, low)
     for key, value in rows_from(reading, low):
         if key <= last or key < low or find(key) is None:
             raise StoreBroken(_DISORDER)
+        if high is not None and key >= high:
+            return
         last = key
         yield key, value
 

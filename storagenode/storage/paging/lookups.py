@@ -11,6 +11,7 @@ CHECKS_AFTER_MISS: Final = 2_000
 CHECKS_ON_SUSPICION: Final = 32
 """The same for a store whose node has waited for some page."""
 EXTENT_PAGES_MAX: Final = 32
+WALK_EXTENT_PAGES_MAX: Final = 64
 
 
 class RowAccess(Enum):
@@ -35,8 +36,22 @@ class RowRange(NamedTuple):
     """Whether the rows after these are likely to be read next, so that reading ahead pays."""
 
 
-RowLookup: TypeAlias = tuple[bytes, RowAccess] | tuple[bytes, RowAccess, int] | RowRange
-"""One row by its whole key, perhaps with the leaf that was just fetched for it, or a range."""
+class BranchRun(NamedTuple):
+    """The lowest branch page on the way to a key, and so many in all that follow it under the same parent."""
+
+    low: bytes
+    branches: int
+
+
+class PageRun(NamedTuple):
+    """Consecutive pages, which a walk that has planned the keys below `high` reads at once."""
+
+    high: bytes
+    pages: range
+
+
+RowLookup: TypeAlias = tuple[bytes, RowAccess] | tuple[bytes, RowAccess, int] | RowRange | BranchRun | PageRun
+"""One row by its whole key, perhaps with the leaf that was just fetched for it; a range; or the pages of a walk."""
 Extent: TypeAlias = range
 """The numbers of consecutive pages, which take one read from the disk."""
 
@@ -77,11 +92,11 @@ class EvictablePages(StorePages):
 IN_MEMORY: Final = StorePages()
 
 
-def extents_of(pages: Iterable[int]) -> list[Extent]:
+def extents_of(pages: Iterable[int], pages_max: int = EXTENT_PAGES_MAX) -> list[Extent]:
     """Join consecutive pages, so that a store in key order is read in large pieces."""
     extents: list[Extent] = []
     for number in sorted(pages):
-        if extents and extents[-1].stop == number and len(extents[-1]) < EXTENT_PAGES_MAX:
+        if extents and extents[-1].stop == number and len(extents[-1]) < pages_max:
             extents[-1] = range(extents[-1].start, number + 1)
         else:
             extents.append(range(number, number + 1))

@@ -14,9 +14,17 @@ from typing import Final, TypeAlias, cast
 
 from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.integrity import tallies
-from trizone.storagenode.storage.paging.lookups import Extent, RowAccess, RowLookup, RowRange, extents_of
+from trizone.storagenode.storage.paging.lookups import (
+    EXTENT_PAGES_MAX,
+    WALK_EXTENT_PAGES_MAX,
+    Extent,
+    RowAccess,
+    RowLookup,
+    RowRange,
+    extents_of,
+)
 from trizone.storagenode.storage.paging.tree import VALUE_BYTES_MAX, group_range
-from trizone.storagenode.storage.row_sums import ALL, SLICE_BYTES_MAX, RowWalk
+from trizone.storagenode.storage.row_sums import RowWalk
 from trizone.storagenode.storage.store import Applied, Store, StoreRows, WriteBatch
 
 LOOKUPS_AT_ONCE: Final = 64
@@ -45,6 +53,7 @@ class RowProbe:
         self._expected: list[RowLookup] = []
         self._current: list[RowLookup] = []
         self._last_extents: list[Extent] = []
+        self._extent_pages_max = EXTENT_PAGES_MAX
 
     def next_extents(self) -> list[Extent]:
         """Search for one round, and return the pages to read. There may be none although it is not done."""
@@ -54,7 +63,7 @@ class RowProbe:
             self._current, self._expected = self._expected[:LOOKUPS_AT_ONCE], self._expected[LOOKUPS_AT_ONCE:]
             self._rounds = 0
         pages, self._current = self._pages.missing(self._current)
-        extents = extents_of(pages)
+        extents = extents_of(pages, self._extent_pages_max)
         self._rounds += 1
         is_in_vain = (bool(extents) and extents == self._last_extents) or self._rounds > ROUNDS_MAX
         self._last_extents = extents
@@ -88,7 +97,8 @@ class RowProbe:
 
     def expect_walk(self, walk: RowWalk | None, rows: int) -> None:
         """Expect the next slice of a walk, or the first of a new one."""
-        self.expect_range(RowRange(ALL[0] if walk is None else walk.low, ALL[1], rows, SLICE_BYTES_MAX))
+        self._extent_pages_max = WALK_EXTENT_PAGES_MAX
+        self._expected += (walk or self._store.begin_walk()).lookups(rows)
 
     def expect_batch(self, batch: WriteBatch) -> None:
         """Expect a write, including the old rows that it deletes by the way."""

@@ -15,7 +15,14 @@ from itertools import islice
 from typing import Final, NamedTuple, Protocol
 
 from trizone.storagenode.storage.integrity import tallies
-from trizone.storagenode.storage.paging.lookups import EXTENT_PAGES_MAX, RowAccess, RowLookup, RowRange
+from trizone.storagenode.storage.paging.lookups import (
+    EXTENT_PAGES_MAX,
+    BranchRun,
+    PageRun,
+    RowAccess,
+    RowLookup,
+    RowRange,
+)
 
 LEAVES_MAX: Final = 128
 """One search of a range ends after so many leaves, which take about a millisecond."""
@@ -102,6 +109,11 @@ class TreeSearch:
             try:
                 if isinstance(lookup, RowRange):
                     rest = self._range(lookup)
+                elif isinstance(lookup, BranchRun):
+                    self._branch_run(lookup)
+                elif isinstance(lookup, PageRun):
+                    self._page_run(lookup.pages)
+                    continue  # one round brings all of them
                 elif leaf := self._row(*lookup):
                     again = lookup[0], lookup[1], leaf
             except (struct.error, IndexError, _NoSuchPageError):  # LMDB's own read reports the damage
@@ -161,6 +173,20 @@ class TreeSearch:
                     return
                 path.append((branch, 0 if step > 0 else _count(branch) - 1))
             yield _child(*path[-1]), page, max(index, index + step)
+
+    def _branch_run(self, wanted: BranchRun) -> None:
+        """Check the branch pages from which a walk lists its next leaves."""
+        path: _Path = []
+        self._descend(wanted.low, path)
+        if 0 < self._shape.depth - 2 <= len(path):
+            parent, index = path[self._shape.depth - 3]
+            for at in range(index + 1, min(index + wanted.branches, _count(parent))):
+                self._page(_child(parent, at), is_needed=False)
+
+    def _page_run(self, pages: range) -> None:
+        """Check consecutive pages. Those between two missing ones are wanted too, so that one read brings all."""
+        if pages[-1] <= self._shape.last_page and (absent := self._file.absent(pages.start, len(pages))):
+            self.missing += range(absent[0], absent[-1] + 1)
 
     def _row(self, key: bytes, access: RowAccess, fetched_leaf: int = 0) -> int | None:
         """Check the pages of one row. If its leaf is missing, return that leaf's number for the next search."""

@@ -241,7 +241,9 @@ def test_an_older_routers_scan_is_verified_before_its_first_page_and_fails_its_r
             table = executor.topology.table_named(TABLE)
             (partition,) = executor.topology.partitions_of(table.id)
             query = storage_pb2.Query(consistent=True, scan=7, **fields)
-            return (await executor.call(Call.to(partition, table, query))).query
+            while (reply := (await executor.call(Call.to(partition, table, query))).query).verifying:
+                pass
+            return reply
 
         hide_a_row((await filled(world, leader))[1])
         assert (await read()).count == ITEMS

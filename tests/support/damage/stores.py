@@ -11,13 +11,13 @@ from itertools import islice
 from random import Random
 
 from tests.support.damage.pages import Pages, damaged, put_back
+from tests.support.walks import verified
 from trizone.cluster.runtime.lmdb_structure import structural_damage
 from trizone.cluster.system.page_cache import SEES_PAGE_CACHE
 from trizone.dynamo import codec
 from trizone.dynamo.change import encode_change
 from trizone.storagenode.core.store_errors import DAMAGE
 from trizone.storagenode.storage import layout
-from trizone.storagenode.storage.integrity.verification import Verification
 from trizone.storagenode.storage.lmdb_store import LmdbStore
 from trizone.storagenode.storage.memory_store import MemoryStore
 from trizone.storagenode.storage.paging.probe import RowProbe
@@ -164,9 +164,7 @@ class StoreTrials:
         is_wrong = (self._folder / "wrong").exists()
         try:
             for position in (WRITES + 1, WRITES + 2):
-                verification = Verification(store)
-                while not verification.step():
-                    pass
+                verified(store)
                 store.write(batch_at(position))
         except DAMAGE:
             return "wrong until scrub" if is_wrong else "repaired"

@@ -46,6 +46,17 @@ def thread_page_faults() -> int:
     return resource.getrusage(getattr(resource, "RUSAGE_THREAD", resource.RUSAGE_SELF)).ru_majflt
 
 
+def thread_disk_reads() -> int:
+    """Return a count that rises whenever the calling thread reads from a disk, and not from the page cache."""
+    return resource.getrusage(getattr(resource, "RUSAGE_THREAD", resource.RUSAGE_SELF)).ru_inblock
+
+
+def stop_readahead(descriptor: int) -> None:
+    """Have reads through a descriptor bring only the pages that they ask for, where that can be set. Raises OSError."""
+    if SEES_PAGE_CACHE:
+        os.posix_fadvise(descriptor, 0, 0, os.POSIX_FADV_RANDOM)
+
+
 class CachedFile(ABC):
     """A file, seen as pages of `page_bytes`. It is closed with its last reference. All methods raise OSError.
 
@@ -58,7 +69,7 @@ class CachedFile(ABC):
         self.page_bytes = page_bytes
         self._buffer = ctypes.create_string_buffer(page_bytes)
         self._descriptor = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
-        os.posix_fadvise(self._descriptor, 0, 0, os.POSIX_FADV_RANDOM)
+        stop_readahead(self._descriptor)
 
     def __del__(self) -> None:
         if self._descriptor >= 0:

@@ -6,11 +6,11 @@ from random import Random
 import pytest
 
 from tests.support.simulated.machine import SeededRandom
+from tests.support.walks import verified
 from trizone.cluster.encryption.envelope import TableCipher
 from trizone.dynamo import codec
 from trizone.dynamo.table import DataKey, KeySchema, Table, TableKeys
 from trizone.storagenode.storage.encrypted_rows import ReplicaKeys
-from trizone.storagenode.storage.integrity.verification import Verification
 from trizone.storagenode.storage.lmdb_store import LmdbStore
 from trizone.storagenode.storage.store import Applied, WriteBatch
 
@@ -48,7 +48,7 @@ def test_blocks_in_any_order_leave_the_right_rows_and_their_sum(tmp_path, encryp
             expected |= written
             end = max(end, numbers.stop)
         assert dict(store.scan(b"", b"")) == {key: value for key, value in expected.items() if value}
-        assert Verification(store).step(10_000)
+        assert verified(store).rows > len(dict(store.scan(b"", b"")))
     assert (BODY in (tmp_path / "store/data.mdb").read_bytes()) != encrypted
 
 

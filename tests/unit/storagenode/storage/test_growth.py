@@ -74,7 +74,7 @@ def test_the_map_grows_tenfold_with_a_copy_a_scan_and_a_walk_open(store):
         list(scan)
     walk_slice()
     assert walk.void
-    assert not walk.damaged
+    assert not walk.found.damaged
 
 
 def test_growth_waits_for_a_scan_while_the_map_has_room(store):

@@ -10,14 +10,15 @@ import pytest
 
 from tests.support.damage.pages import WRONG_TRANSACTIONS, Pages, change_last_transaction, put_back
 from tests.support.damage.stores import KEYS, READS, WRITES, batch_at
+from tests.support.walks import verified
 from trizone.cluster.runtime.local_disk import UnsyncedDisk
 from trizone.storagenode.core.store_errors import DAMAGE, StoreBroken, StoreFull
-from trizone.storagenode.storage import layout, lmdb_environment, lmdb_store
+from trizone.storagenode.storage import layout, lmdb_environment, lmdb_store, lmdb_walks
 from trizone.storagenode.storage.integrity import tallies, verified_reads
 from trizone.storagenode.storage.integrity.crash_file import retire_crashing_stores
-from trizone.storagenode.storage.integrity.verification import Verification
 from trizone.storagenode.storage.lmdb_store import LmdbStore
 from trizone.storagenode.storage.lmdb_stores import LmdbStores
+from trizone.storagenode.storage.row_sums import RowWalk
 from trizone.storagenode.storage.stop_files import LastStop
 
 
@@ -113,11 +114,10 @@ def test_a_short_write_is_damage_only_if_the_file_can_grow(store, monkeypatch, q
 def test_a_walk_finds_a_damaged_branch_only_by_its_lookups(store, tmp_path, monkeypatch):
     damage(tmp_path, raise_a_separator)
     with pytest.raises(StoreBroken, match="hides rows"):
-        Verification(store).step()
-    monkeypatch.setattr(
-        lmdb_store, "reachable_rows", lambda reading, low: (row for row in verified_reads.rows_from(reading, low))
-    )
-    assert Verification(store).step()
+        verified(store)
+    monkeypatch.setattr(lmdb_store, "new_walk", lambda _: RowWalk())
+    monkeypatch.setattr(lmdb_walks, "reachable_rows", lambda reading, low, _: verified_reads.rows_from(reading, low))
+    assert verified(store).rows
 
 
 def test_a_store_that_an_older_release_has_written_to_is_tallied_again(tmp_path, monkeypatch):
@@ -128,7 +128,7 @@ def test_a_store_that_an_older_release_has_written_to_is_tallied_again(tmp_path,
         batch.forget_changes_to = 60
         store.write(batch)
     with closing(LmdbStore(str(tmp_path), 1, 1)) as store:
-        assert Verification(store).step()
+        assert verified(store).rows
 
 
 @pytest.mark.parametrize("key", [layout.FORMAT_KEY, layout.APPLIED_KEY, layout.SUM_KEY])

@@ -179,14 +179,23 @@ def test_a_write_with_deletes_and_forgotten_changes(tmp_path):
         cold.check(partial(RowProbe.expect_batch, batch=batch), partial(cold.store.write, batch), 250)
 
 
-def test_a_walk_reads_a_store_in_key_order_in_large_pieces(tmp_path):
-    cold = ColdStore(tmp_path, [key for key in SORTED if len(item(key)) < 1000])
-    with closing(cold.store):
+def test_a_walk_fetches_all_its_pages_and_needs_few_reads_for_scattered_ones(tmp_path):
+    cold, reads, has_passed = ColdStore(tmp_path), 0, [False]
+    with closing(cold.store), open(cold.path, "rb") as file:
+        os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)  # ends the readahead that opening it has begun
         verification = Verification(cold.store)
-        verification.step(1700)  # the tallies
-        extents = cold.fetch(partial(expect_step, verification, 1000))
-        assert sum(map(len, extents)) > 10 * len(extents) > 0
-        cold.check(partial(expect_step, verification, 1000), partial(verification.step, 1000), 0)
+        while not has_passed[-1]:
+            reads += len(cold.fetch(forecast := partial(expect_step, verification, 256)))
+            cold.check(forecast, lambda: has_passed.append(verification.step(256)), 0)
+    assert 0 < reads < cold.pages / 5  # the branches of such long keys take most of them
+
+
+def test_a_walk_that_waits_for_the_disk_has_its_next_pages_fetched(tmp_path):
+    cold = ColdStore(tmp_path)
+    with closing(cold.store):
+        verification, cold.store.pages.checks_due = Verification(cold.store), 0
+        verification.step()
+        assert cold.store.pages.checks_due
 
 
 @pytest.mark.parametrize("evicted", [0, 1])

@@ -82,8 +82,8 @@ def test_a_walk_among_writes_gives_the_sum_that_is_kept(store: Store) -> None:
     write(store, *((key, b"first") for key in keys))
     for rows_max in (1, 7, 59, 60, 61):
         done = walk(store, rows_max, some_writes)
-        assert done.sum == store.row_sum() == sum_of(store.rows(*ALL))
-        assert done.damaged_rows == 0
+        assert done.found.sum == store.row_sum() == sum_of(store.rows(*ALL))
+        assert done.found.damaged_rows == 0
 
 
 def test_a_walk_ends_with_the_store_that_it_was_of(stores: Stores) -> None:
@@ -99,7 +99,7 @@ def test_a_walk_ends_with_the_store_that_it_was_of(stores: Stores) -> None:
     assert begun.void
     assert (store.applied().position, store.row_sum()) == (0, 0)
     write(store, (b"b", b"2"))
-    assert walk(store).sum == store.row_sum()
+    assert walk(store).found.sum == store.row_sum()
 
 
 def tamper(path: Path, change: Callable[[lmdb.Transaction], object]) -> None:
@@ -126,8 +126,8 @@ def test_a_hidden_row_is_found(folder: Path, tmp_path: Path) -> None:
     store = real_stores(tmp_path).open(1, 2)
     write(store, (b"later", b"1"))
     done = walk(store)
-    assert done.sum != store.row_sum()
-    assert done.damaged_rows == 0
+    assert done.found.sum != store.row_sum()
+    assert done.found.damaged_rows == 0
     store.close()
 
 
@@ -143,9 +143,9 @@ def test_a_row_under_another_key_and_a_changed_body_are_found(folder: Path, tmp_
     tamper(folder, swap)
     store = real_stores(tmp_path).open(1, 2)
     done = walk(store)
-    assert done.sum != store.row_sum()
-    assert done.damaged_rows == 2
-    assert "checksum" in done.damaged[0]
+    assert done.found.sum != store.row_sum()
+    assert done.found.damaged_rows == 2
+    assert "checksum" in done.found.damaged[0]
     store.close()
 
 
@@ -202,4 +202,4 @@ def test_a_frozen_walk_outlasts_writes_that_commit_or_abort(store: Store) -> Non
             write(store, (b"long" * 5000, b"5"))
         store.walk_slice(frozen, 1)()
         frozen.end()
-    assert frozen.sum == before != store.row_sum()
+    assert frozen.found.sum == before != store.row_sum()

@@ -1,0 +1,72 @@
+"""Hands out scattered pages in the order of their file, so that one large read brings many of them. Pure."""
+
+from __future__ import annotations
+
+import heapq
+from array import array
+from collections.abc import Callable, Iterator
+from typing import Final, TypeAlias
+
+WINDOW_BYTES: Final = 256 << 10
+"""The most that a cloud volume counts as one operation."""
+
+ReadPages: TypeAlias = Callable[[range], bytes]
+"""Returns some consecutive pages of a file, or nothing if they cannot all be read."""
+
+
+class PageSweep:
+    """Runs of pages that are to be read, numbered from 0 as they are added. It keeps 30 bytes for each.
+
+    The file is divided into *windows* of `WINDOW_BYTES`. A run belongs to the window in which it begins.
+    """
+
+    def __init__(self, page_bytes: int) -> None:
+        self._page_bytes = page_bytes
+        self._window_pages = max(1, WINDOW_BYTES // page_bytes)
+        self._starts, self._stops, self._transactions = array("Q"), array("Q"), array("Q")
+        self._runs: dict[int, array[int]] = {}  # by window
+        self._windows: list[int] = []  # a heap
+
+    def __bool__(self) -> bool:
+        return bool(self._windows)
+
+    @property
+    def density(self) -> float:
+        """The share of its windows' pages at which a run begins, as long as none was taken."""
+        return len(self._starts) / (self._window_pages * len(self._windows))
+
+    def add(self, first_page: int, pages: int, transaction: int) -> None:
+        """Add a run that belongs to the state after a transaction."""
+        window = first_page // self._window_pages
+        if (runs := self._runs.get(window)) is None:
+            runs = self._runs[window] = array("I")
+            heapq.heappush(self._windows, window)
+        runs.append(len(self._starts))
+        self._starts.append(first_page)
+        self._stops.append(first_page + pages)
+        self._transactions.append(transaction)
+
+    def next_reads(self, windows: int) -> list[range]:
+        """Return the pages that `take` will read for so many windows."""
+        first_of_heap = self._windows[: 1 << windows]
+        return [self._span(window) for window in heapq.nsmallest(windows, first_of_heap)]
+
+    def take(self, windows: int, read: ReadPages) -> Iterator[tuple[int, int, int, bytes]]:
+        """Remove the runs of the next windows, and yield the number, first page, transaction and bytes of each.
+
+        The caller may stop at any time. The runs that it has not got stay.
+        """
+        for _ in range(min(windows, len(self._windows))):
+            span = self._span(window := self._windows[0])
+            data, runs = read(span), self._runs[window]
+            while runs:
+                run = runs.pop()
+                if not runs:
+                    del self._runs[heapq.heappop(self._windows)]
+                start, stop = self._starts[run] - span.start, self._stops[run] - span.start
+                content = data[start * self._page_bytes : stop * self._page_bytes]
+                yield run, self._starts[run], self._transactions[run], content
+
+    def _span(self, window: int) -> range:
+        runs = self._runs[window]
+        return range(min(map(self._starts.__getitem__, runs)), max(map(self._stops.__getitem__, runs)))

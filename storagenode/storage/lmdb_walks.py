@@ -1,0 +1,161 @@
+"""Runs the slices of the walks over one LMDB store. `row_sums.py` and `integrity/file_walk.py` say what they do."""
+
+from __future__ import annotations
+
+import os
+import threading
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import ExitStack, closing, suppress
+from dataclasses import dataclass
+from functools import partial
+from itertools import chain
+from typing import Final
+
+from trizone.cluster.system.page_cache import stop_readahead, thread_disk_reads
+from trizone.storagenode.core.store_errors import StoreBroken
+from trizone.storagenode.storage import layout
+from trizone.storagenode.storage.checkpoints.pages import META_PAGES
+from trizone.storagenode.storage.encrypted_rows import ReplicaKeys
+from trizone.storagenode.storage.integrity import tallies
+from trizone.storagenode.storage.integrity.file_walk import FileWalk, WalkStage
+from trizone.storagenode.storage.integrity.own_rows import verify_own_rows
+from trizone.storagenode.storage.integrity.tree_pages import TreeState
+from trizone.storagenode.storage.integrity.verified_reads import Row, Transaction, reachable_rows
+from trizone.storagenode.storage.lmdb_environment import Environment
+from trizone.storagenode.storage.memory_environment import MemoryEnvironment
+from trizone.storagenode.storage.row_form import Rows
+from trizone.storagenode.storage.row_sums import ALL, KeyRange, RowCheck, RowWalk
+
+FILE_ORDER_BYTES_MIN: Final = 64 << 10
+"""A smaller store has so few pages that it is walked by key."""
+
+_ITEM: Final = layout.ITEM[0]
+
+
+def new_walk(environment: Environment | MemoryEnvironment) -> RowWalk:
+    """Return the kind of walk that suits a store which is written meanwhile."""
+    if isinstance(environment, Environment) and environment.space().live >= FILE_ORDER_BYTES_MIN:
+        return FileWalk(environment.page_bytes, environment.pages)
+    return RowWalk()
+
+
+@dataclass(frozen=True, slots=True)
+class WalkReader:
+    """Reads a store for a walk. Call its methods on the store's writer thread."""
+
+    walk: RowWalk
+    environment: Environment | MemoryEnvironment
+    keys: ReplicaKeys
+    plain_rows: Callable[[Rows], Rows]
+    """Decrypts and inflates stored rows."""
+
+    def freeze(self, row_sum: int) -> None:
+        """Bind a new walk to the store's rows as they are now."""
+        self.walk.freeze(self._rows([ALL]), row_sum)
+
+    def next_slice(self, rows: int, lock: threading.Lock) -> Callable[[], None]:
+        """Return a function that checks the next slice of the store as it is now, in any thread and under the lock."""
+        with ExitStack() as opened:
+            work = self._prepare(rows, opened)
+            self.walk.begin()
+            return partial(_run_slice, self.walk, work, lock, opened.pop_all())
+
+    def _prepare(self, rows: int, opened: ExitStack) -> Callable[[], None]:
+        """Open the transaction or file that the slice reads, and return its work."""
+        walk, environment = self.walk, self.environment
+        if walk.frozen is not None:
+            return partial(walk.take, walk.frozen.rows, rows)
+        if not isinstance(walk, FileWalk) or walk.stage is WalkStage.GAPS:
+            gaps = walk.gaps(rows)
+            found = opened.enter_context(closing(self._rows(gaps)))
+            first = next(found, None)  # opens the read transaction now
+            return partial(walk.take, found if first is None else chain((first,), found), rows, gaps[-1][1])
+        assert isinstance(environment, Environment)
+        file = opened.enter_context(closing(_StoreFile(environment.file, environment.page_bytes, walk)))
+        if walk.stage is WalkStage.SWEEP:
+            return partial(walk.sweep, file.read, self._check, rows)
+        pin = opened.enter_context(closing(environment.scan(self._pin)))
+        return partial(walk.plan, file.tree_after(next(pin)), file.read, rows)
+
+    def _pin(self, reading: Transaction) -> Iterator[int]:
+        """Yield the id of the transaction's state, which is kept until the generator is closed."""
+        if self.walk.is_new:
+            verify_own_rows(reading, self.keys)
+        yield reading.id()
+
+    def _rows(self, ranges: list[KeyRange]) -> Rows:
+        """Yield the plain rows of some ranges, from one read transaction."""
+        # A frozen walk keeps the result, which must not keep the walk in turn.
+        is_new, checked, keys, plain_rows = self.walk.is_new, self.walk.found, self.keys, self.plain_rows
+
+        def read(reading: Transaction) -> Rows:
+            if is_new:
+                verify_own_rows(reading, keys)
+            for low, high in ranges:
+                if low < high:
+                    stored = reachable_rows(reading, low, None if high == ALL[1] else high)
+                    yield from plain_rows(_balanced(stored, checked))
+
+        return self.environment.scan(read)
+
+    def _check(self, stored: Iterable[Row]) -> RowCheck:
+        checked = RowCheck()
+        checked.take(self.plain_rows(_balanced(stored, checked)))
+        return checked
+
+
+def _run_slice(walk: RowWalk, work: Callable[[], None], lock: threading.Lock, opened: ExitStack) -> None:
+    with lock, opened:
+        try:
+            if not walk.void:
+                work()
+        except BaseException:
+            walk.void = True  # it has counted only a part of the slice
+            raise
+
+
+def _balanced(stored: Iterable[Row], checked: RowCheck) -> Rows:
+    """Pass on stored rows, and add them to the balance of the tallies."""
+    for row in stored:
+        if row[0][0] != _ITEM:
+            checked.total += tallies.balance_of(*row)
+        yield row
+
+
+class _StoreFile:
+    """A store's file, open for one slice. What it cannot read is left to LMDB, which reports the cause."""
+
+    def __init__(self, path: str, page_bytes: int, walk: FileWalk) -> None:
+        self._page_bytes = page_bytes
+        self._walk = walk
+        self._descriptor = -1
+        with suppress(OSError):
+            self._descriptor = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
+            stop_readahead(self._descriptor)
+
+    def read(self, pages: range) -> bytes:
+        """Return some consecutive pages, or nothing."""
+        reads, size, data = thread_disk_reads(), len(pages) * self._page_bytes, b""
+        with suppress(OSError, OverflowError):
+            data = os.pread(self._descriptor, size, pages.start * self._page_bytes)
+        self._walk.has_lacked_pages |= thread_disk_reads() != reads
+        return data if len(data) == size else b""
+
+    def tree_after(self, transaction: int) -> TreeState:
+        """Return the newest state, or one without a tree if its meta page cannot be read. Raises StoreBroken.
+
+        Call it on the writer's thread, since the next write but one replaces that page.
+        """
+        number = transaction % META_PAGES
+        if not (meta := self.read(range(number, number + 1))):
+            return TreeState(flags=0, depth=0, root=0, last_page=0, transaction=transaction)
+        if (tree := TreeState.decode(meta)).transaction != transaction:
+            raise StoreBroken("the store's files have lost its last transactions")
+        return tree
+
+    def close(self) -> None:
+        if self._descriptor >= 0:
+            os.close(self._descriptor)
+            self._descriptor = -1
+
+    __del__ = close  # a cancelled task may never run its slice
