@@ -97,6 +97,8 @@ class StorageNodeMetrics(Collector):
         yield _counter("log_segments_damaged", "Segments of the log found damaged.", node.damaged_segments.count)
         yield _counter("scrub_replicas_checked", "Walks over all rows of a replica.", scrub.replicas_checked)
         yield _counter("scrub_replicas_compared", "Replicas whose sum the leader compared.", scrub.replicas_compared)
+        yield _gauge("scrub_oldest_age_seconds", "The longest time since a replica was checked.", scrub.oldest_age_s)
+        yield _gauge("scrub_interval_seconds", "The setting scrub_interval.", node.settings.scrub_interval)
         yield _found(row=scrub.damaged_rows, sum=scrub.wrong_sums, replicas=scrub.differences)
         yield _counter("replicas_repaired", "Replicas whose rows were rebuilt.", node.upkeep.repairs.repaired)
         yield _counter("stores_compacted", "Files replaced by their compact copy.", node.snapshots.copier.compacted)

@@ -425,7 +425,7 @@ class StorageNode:
             self.transport, PushedCatalog(topology), clock, settings.cluster_id, name=settings.name
         )
         self.snapshots = Snapshots(parts)
-        self.upkeep = NodeUpkeep(parts, self.snapshots, self.calls, self._seams.checkpoints)
+        self.upkeep = NodeUpkeep(parts, self.snapshots, self.calls, self._seams.disk, self._seams.checkpoints)
         self.load_checks = LoadChecks(parts)
         seams = self._seams
         scratch = Scratch(seams.disk, settings.data, parts.executor, seams.random, settings.disk_reserve_bytes)

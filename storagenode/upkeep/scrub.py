@@ -1,8 +1,9 @@
 """Scrubs a node's data: searches slowly and continuously for corruption that no request has met yet.
 
-The scrub walks each replica in turn. It verifies every row's checksum and compares the sum of all rows with the stored
-sum, which reveals rows hidden by a flipped bit. It also reads the log's full segments. Leaders compare their replicas'
-sums at common positions (`row_agreement`), where two of three outvote the third. `repair` fixes the damage.
+The scrub walks each replica in turn, beginning with the one that was checked longest ago (`scrub_dates`). It verifies
+every row's checksum and compares the sum of all rows with the stored sum, which reveals rows hidden by a flipped bit.
+It also reads the log's full segments. Leaders compare their replicas' sums at common positions (`row_agreement`), where
+two of three outvote the third. `repair` fixes the damage.
 """
 
 from __future__ import annotations
@@ -11,10 +12,12 @@ import asyncio
 import logging
 from collections.abc import Iterable
 from functools import partial
+from operator import sub
 from typing import Final
 
 from trizone.cluster.net.envelope import Envelope
 from trizone.cluster.net.transport import TransportError
+from trizone.cluster.runtime.disk import Disk
 from trizone.cluster.runtime.pace import Pace
 from trizone.cluster.wire import replication_pb2
 from trizone.storagenode.core.load_level import NodeJob
@@ -28,9 +31,12 @@ from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.replicas.states import ReplicaState, StorePurpose
 from trizone.storagenode.snapshots.walking import ROW_BYTES, steps
 from trizone.storagenode.state.row_agreement import judge
+from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.integrity.verification import require_intact
+from trizone.storagenode.storage.row_sums import RowWalk
 from trizone.storagenode.storage.store import StoreBroken
 from trizone.storagenode.upkeep.repair import Repairs
+from trizone.storagenode.upkeep.scrub_dates import ScrubDates
 
 METHOD: Final = "Peer/Sums"
 COMPARE_INTERVAL_S: Final = 10.0
@@ -64,13 +70,32 @@ def rate(work: int, interval: float, allowed: int) -> int:
     return min(max(int(2 * work / (interval * SHARE_OF_INTERVAL)), BYTES_PER_SECOND_MIN), allowed)
 
 
+class _SliceCost:
+    """Says what each slice of one walk counts against the scrub's rate."""
+
+    def __init__(self, hosted: HostedReplica) -> None:
+        self._pages = hosted.pages
+        self._new_changes = layout.change_key(hosted.partition.applied.position + 1)
+        self._counts: tuple[int, ...] = (0, 0, 0, 0, self._pages.client_waits)
+
+    def of_last_slice(self, walk: RowWalk) -> int:
+        """Return the cost in bytes. Rows that a stream adds ahead of the walk are free, or it might never end."""
+        counts = walk.found.rows, walk.found.size, walk.written_rows, walk.disk_reads, self._pages.client_waits
+        rows, size, written_rows, reads, client_waits = map(sub, counts, self._counts)
+        self._counts = counts
+        cost: int = size + rows * ROW_BYTES
+        if rows and walk.low > self._new_changes:
+            cost = cost * max(0, rows - written_rows) // rows
+        return cost + int(reads * DISK_READ_BYTES if client_waits else 0)
+
+
 class Scrub:
     """A node's two scrub loops, `run` and `run_comparing`, and the handler `serve` for other nodes' comparisons.
 
     The public counters are for metrics.
     """
 
-    def __init__(self, parts: NodeParts, repairs: Repairs) -> None:
+    def __init__(self, parts: NodeParts, repairs: Repairs, disk: Disk) -> None:
         self._clock = parts.clock
         self._transport = parts.transport
         self._log = parts.log
@@ -83,6 +108,8 @@ class Scrub:
         self._cluster_id = parts.settings.cluster_id
         self._interval = parts.settings.scrub_interval
         self._settings = parts.settings
+        folder = None if parts.settings.ephemeral else parts.settings.data
+        self._dates = ScrubDates(self._clock, disk, self._executor, folder)
         is_slowed = partial(parts.level.slows, NodeJob.SCRUB)
         self._pace = Pace(parts.settings.scrub_bytes_per_second, self._clock, is_slowed, NodeJob.SCRUB.rate)
         self._undecided: dict[int, int] = parts.replicas.notes()  # partition → consecutive undecided rounds
@@ -99,12 +126,19 @@ class Scrub:
 
     # --- the replica's own rows ---
 
+    @property
+    def oldest_age_s(self) -> float:
+        """The time since the last check of the replica that has waited longest, of those that can be checked."""
+        checkable = (hosted for hosted in self._replicas if hosted.allows(StorePurpose.CHECK))
+        return self._dates.oldest_age_s(hosted.replica.replica for hosted in checkable)
+
     async def run(self) -> None:
         """Scrub all replicas in rounds, until cancelled."""
+        await self._dates.load()
         while True:
             began_at = self._clock.boottime()
             self._pace.bytes_per_second = self._rate_for_round()
-            locked = await self._check_unlocked(self._replicas)
+            locked = await self._check_unlocked(self._in_turn())
             await self.check_log()
             ends_at = began_at + self._interval * SHARE_OF_INTERVAL
             while locked and self._clock.boottime() + LOCKED_RETRY_INTERVAL_S < ends_at:
@@ -113,14 +147,20 @@ class Scrub:
             locked.clear()  # hold no reference to a replica during the long sleep
             await asyncio.sleep(max(ends_at - self._clock.boottime(), ROUND_PAUSE_MIN_S))
 
+    def _in_turn(self) -> list[HostedReplica]:
+        by_id = {hosted.replica.replica: hosted for hosted in self._replicas}
+        return [by_id[replica] for replica in self._dates.turns(by_id)]
+
     async def _check_unlocked(self, replicas: Iterable[HostedReplica]) -> list[HostedReplica]:
         """Check these replicas, and return those that lack their keys, as all encrypted ones do just after a start."""
         locked = []
         for hosted in replicas:
+            await self._dates.save()
             with containing(hosted, ReplicaWork.SCRUB):
                 await self.check(hosted)
             if ReplicaState.LOCKED in hosted.states:
                 locked.append(hosted)
+        await self._dates.save(at_once=True)
         return locked
 
     def _rate_for_round(self) -> int:
@@ -135,7 +175,7 @@ class Scrub:
         """Verify one replica's rows and their sum, and report any damage for repair."""
         if not hosted.allows(StorePurpose.CHECK):
             return
-        rows_counted, work, reads, client_waits = 0, 0, 0, hosted.pages.client_waits
+        rows_counted, cost = 0, _SliceCost(hosted)
         try:
             async for walk in steps(hosted.store, self._executor, hosted.pages):
                 if walk.void or not hosted.allows(StorePurpose.CHECK):
@@ -145,12 +185,9 @@ class Scrub:
                 if walk.whole:  # it has seen the last row
                     self.replicas_checked += 1
                     self.damaged_rows += walk.found.damaged_rows
+                    self._dates.checked(hosted.replica.replica)
                     require_intact(walk, hosted.store)
-                work_before, work = work, walk.found.size + walk.found.rows * ROW_BYTES
-                reads_before, reads = reads, walk.disk_reads
-                waits_before, client_waits = client_waits, hosted.pages.client_waits
-                contended_reads = reads - reads_before if client_waits > waits_before else 0
-                await self._pace.take(work - work_before + contended_reads * DISK_READ_BYTES)
+                await self._pace.take(cost.of_last_slice(walk))
         except StoreLocked:
             return
         except DAMAGE as error:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from functools import partial
 
 from trizone.cluster.requests.executor import Executor
+from trizone.cluster.runtime.disk import Disk
 from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.snapshots.snapshots import Snapshots
 from trizone.storagenode.storage.checkpoints.schedule import Schedule
@@ -29,9 +30,9 @@ class NodeUpkeep:
     `calls` sends requests to other partitions. `schedule` decides when stores are synced, unless the node is ephemeral.
     """
 
-    def __init__(self, parts: NodeParts, snapshots: Snapshots, calls: Executor, schedule: Schedule) -> None:
+    def __init__(self, parts: NodeParts, snapshots: Snapshots, calls: Executor, disk: Disk, schedule: Schedule) -> None:
         self.repairs = Repairs(parts, snapshots.copier, snapshots.installer)
-        self.scrub = Scrub(parts, self.repairs)
+        self.scrub = Scrub(parts, self.repairs, disk)
         self.settling = TransactionResolver(parts, calls)
         guard = ExpiryGuard(parts.clock, parts.topology, parts.settings.region_retention)
         self.expiry = TimeToLive(parts.clock, parts.replicas, parts.settings.ttl_sweep_interval, guard)

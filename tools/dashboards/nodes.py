@@ -160,6 +160,12 @@ NODE = Board(
                     "Per second.",
                     (_by_node(_node_rate("scrub_rows_checked")),),
                 ),
+                Panel(
+                    "Oldest scrub",
+                    "The longest time since a replica was checked for damage.",
+                    (_by_node(_node("scrub_oldest_age_seconds")),),
+                    unit="s",
+                ),
                 Stat(
                     "Mismatches found by the scrub",
                     "Ever, by kind. Each is repaired from another replica and should be looked into.",

@@ -451,6 +451,34 @@ tests:
       - eval_time: 20m
         alertname: TrizoneScrubMismatch
         exp_alerts: []
+  - name: TrizoneScrubOverdue fires
+    interval: 1m
+    external_labels: { runbook: "https://docs.example.com/runbook" }
+    input_series:
+      - { series: 'trizone_storagenode_info{instance="n1:9090",name="node-n1",zone="a",region="us-east-1"}', values: "1x120" }
+      - { series: 'trizone_storagenode_scrub_oldest_age_seconds{instance="n1:9090"}', values: "345600x120" }
+      - { series: 'trizone_storagenode_scrub_interval_seconds{instance="n1:9090"}', values: "3600x120" }
+    alert_rule_test:
+      - eval_time: 70m
+        alertname: TrizoneScrubOverdue
+        exp_alerts:
+          - exp_labels: { severity: ticket, instance: "n1:9090", name: "node-n1", zone: a, region: us-east-1 }
+            exp_annotations:
+              summary: "us-east-1: A replica on node-n1 was last checked for damage 4d 0h 0m 0s ago"
+              runbook_url: https://docs.example.com/runbook#trizonescruboverdue
+  - name: TrizoneScrubOverdue stays silent
+    interval: 1m
+    input_series:
+      - { series: 'trizone_storagenode_info{instance="n1:9090",name="node-n1",zone="a",region="us-east-1"}', values: "1x120" }
+      - { series: 'trizone_storagenode_scrub_oldest_age_seconds{instance="n1:9090"}', values: "86400x120" }
+      - { series: 'trizone_storagenode_scrub_interval_seconds{instance="n1:9090"}', values: "3600x120" }
+      - { series: 'trizone_storagenode_info{instance="n2:9090",name="node-n2",zone="b",region="us-east-1"}', values: "1x120" }
+      - { series: 'trizone_storagenode_scrub_oldest_age_seconds{instance="n2:9090"}', values: "345600x120" }
+      - { series: 'trizone_storagenode_scrub_interval_seconds{instance="n2:9090"}', values: "604800x120" }
+    alert_rule_test:
+      - eval_time: 70m
+        alertname: TrizoneScrubOverdue
+        exp_alerts: []
   - name: TrizoneReplicaBeyondRepair fires
     interval: 1m
     external_labels: { runbook: "https://docs.example.com/runbook" }

@@ -275,6 +275,15 @@ groups:
         annotations:
           summary: "{{ with $labels.region }}{{ . }}: {{ end }}The scrub on {{ $labels.name }} found rows that are not what was written ({{ $labels.kind }})"
           runbook_url: '{{ or $externalLabels.runbook "docs/using/alerts.md" }}#trizonescrubmismatch'
+      - alert: TrizoneScrubOverdue
+        expr: >-
+          (trizone_storagenode_scrub_oldest_age_seconds > 3 * 86400 > 2 * trizone_storagenode_scrub_interval_seconds)
+          * on (instance) group_left (region, zone, name) instance:trizone:name
+        for: 1h
+        labels: { severity: ticket }
+        annotations:
+          summary: "{{ with $labels.region }}{{ . }}: {{ end }}A replica on {{ $labels.name }} was last checked for damage {{ $value | humanizeDuration }} ago"
+          runbook_url: '{{ or $externalLabels.runbook "docs/using/alerts.md" }}#trizonescruboverdue'
       - alert: TrizoneReplicaBeyondRepair
         expr: >-
           (trizone_storagenode_replicas_beyond_repair > 0)
