@@ -163,6 +163,17 @@ def test_deferred_entries_add_up_to_the_same_state_although_their_replay_is_inte
     assert (store.encrypted, locked.deduplication.applied.find(len(log))) == (True, len(log))
 
 
+def test_a_walk_outlasts_entries_that_are_deferred_while_the_keys_are_missing(store):
+    log = entries(8)
+    PartitionMachine(store).apply(log[:4])
+    verification = Verification(store)
+    assert not verification.step(2)
+    store.keys = keys(unlocked=False)
+    LockedMachine(store).apply(log[4:])
+    store.keys = keys()
+    assert verification.step()
+
+
 @pytest.mark.parametrize("lost", [3, 5])
 def test_a_lost_deferred_entry_is_damage(store, lost):
     locked = LockedMachine(store)
