@@ -11,15 +11,13 @@ from functools import partial
 from itertools import chain
 from typing import Final
 
+from trizone.cluster.runtime.lmdb_pages import FileState, PageFault, newest_state
 from trizone.cluster.system.page_cache import stop_readahead, thread_disk_reads
-from trizone.storagenode.core.store_errors import StoreBroken
 from trizone.storagenode.storage import layout
-from trizone.storagenode.storage.checkpoints.pages import META_PAGES
 from trizone.storagenode.storage.encrypted_rows import ReplicaKeys
 from trizone.storagenode.storage.integrity import tallies
 from trizone.storagenode.storage.integrity.file_walk import FileWalk, WalkStage
 from trizone.storagenode.storage.integrity.own_rows import verify_own_rows
-from trizone.storagenode.storage.integrity.tree_pages import TreeState
 from trizone.storagenode.storage.integrity.verified_reads import Row, Transaction, reachable_rows
 from trizone.storagenode.storage.lmdb_environment import Environment
 from trizone.storagenode.storage.memory_environment import MemoryEnvironment
@@ -75,7 +73,7 @@ class WalkReader:
         if walk.stage is WalkStage.SWEEP:
             return partial(walk.sweep, file.read, self._check, rows)
         pin = opened.enter_context(closing(environment.scan(self._pin)))
-        return partial(walk.plan, file.tree_after(next(pin)), file.read, rows)
+        return partial(walk.plan, file.state_after(next(pin)), file.read, rows)
 
     def _pin(self, reading: Transaction) -> Iterator[int]:
         """Yield the id of the transaction's state, which is kept until the generator is closed."""
@@ -135,23 +133,25 @@ class _StoreFile:
 
     def read(self, pages: range) -> bytes:
         """Return some consecutive pages, or nothing."""
-        reads, size, data = thread_disk_reads(), len(pages) * self._page_bytes, b""
-        with suppress(OSError, OverflowError):
-            data = os.pread(self._descriptor, size, pages.start * self._page_bytes)
+        return self._read_at(pages.start * self._page_bytes, len(pages) * self._page_bytes)
+
+    def _read_at(self, offset: int, size: int) -> bytes:
+        reads, data = thread_disk_reads(), b""
+        with suppress(OSError):
+            data = os.pread(self._descriptor, size, offset)
         self._walk.has_lacked_pages |= thread_disk_reads() != reads
         return data if len(data) == size else b""
 
-    def tree_after(self, transaction: int) -> TreeState:
-        """Return the newest state, or one without a tree if its meta page cannot be read. Raises StoreBroken.
+    def state_after(self, transaction: int) -> FileState | None:
+        """Return the newest state, or None if its meta pages do not describe that transaction.
 
-        Call it on the writer's thread, since the next write but one replaces that page.
+        Call it on the writer's thread, since each write replaces one of those pages.
         """
-        number = transaction % META_PAGES
-        if not (meta := self.read(range(number, number + 1))):
-            return TreeState(flags=0, depth=0, root=0, last_page=0, transaction=transaction)
-        if (tree := TreeState.decode(meta)).transaction != transaction:
-            raise StoreBroken("the store's files have lost its last transactions")
-        return tree
+        try:
+            state = newest_state(self._read_at)
+        except PageFault:
+            return None
+        return state if (state.transaction, state.page_bytes) == (transaction, self._page_bytes) else None
 
     def close(self) -> None:
         if self._descriptor >= 0:

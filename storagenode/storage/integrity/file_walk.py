@@ -23,8 +23,9 @@ from enum import Enum, auto
 from itertools import islice
 from typing import Final, TypeAlias
 
+from trizone.cluster.runtime.lmdb_pages import FileState
 from trizone.storagenode.storage.integrity.page_sweep import PageSweep, ReadPages
-from trizone.storagenode.storage.integrity.tree_pages import LargeValue, TreeState, leaf_rows, overflow_value
+from trizone.storagenode.storage.integrity.tree_pages import LargeValue, leaf_rows, next_leaves, overflow_value
 from trizone.storagenode.storage.paging.lookups import BranchRun, PageRun, RowLookup, RowRange, StorePages
 from trizone.storagenode.storage.row_sums import ALL, SLICE_BYTES_MAX, KeyRange, RowCheck, RowWalk
 
@@ -77,14 +78,17 @@ class FileWalk(RowWalk):
             return [PageRun(self._pass.high, pages) for pages in reads]
         return [RowRange(low, high, rows, SLICE_BYTES_MAX, goes_on=False) for low, high in self.gaps(rows)]
 
-    def plan(self, tree: TreeState, read: ReadPages, rows: int) -> None:
-        """List further leaves of a state that is pinned meanwhile."""
+    def plan(self, state: FileState | None, read: ReadPages, rows: int) -> None:
+        """List further leaves of a state that is pinned meanwhile. Without a state, the rest is left to LMDB."""
 
         def read_page(number: int) -> bytes:
             return read(range(number, number + 1))
 
-        for number, _, high in tree.next_leaves(read_page, ALL, self._pass.high, _count(rows, ROWS_PER_BRANCH)):
-            self._pass.add_leaf(number, high, tree.transaction)
+        if state is None:
+            self._pass.leave_rest()
+            return
+        for number, _, high in next_leaves(state, read_page, ALL, self._pass.high, _count(rows, ROWS_PER_BRANCH)):
+            self._pass.add_leaf(number, high, state)
 
     def sweep(self, read: ReadPages, check: CheckRows, rows: int) -> None:
         """Check the next leaves or large values."""
@@ -136,15 +140,23 @@ class _Pass:
         """The leaves, until they are done or too many large values wait. It is empty once both are done."""
         return self._values if not self._leaves or self._values_bytes > MEMORY_BYTES_MAX else self._leaves
 
-    def add_leaf(self, number: int, high: bytes, transaction: int) -> None:
+    def add_leaf(self, number: int, high: bytes, state: FileState) -> None:
         """Plan the page that has the next keys, up to `high`."""
-        self._leaves.add(number, 1, transaction)
-        self._bounds.append(high)
-        self._checked.append(False)
-        self._written.append(False)
+        self._leaves.add(number, 1, state)
+        self._extend(high)
         self._leaves_bytes += LEAF_BYTES + len(high)
         is_dense = len(self._checked) >= DENSE_LEAVES and self._leaves.density >= DENSE_SHARE
         self.is_planned = high == ALL[1] or is_dense or self._leaves_bytes > MEMORY_BYTES_MAX
+
+    def leave_rest(self) -> None:
+        """Make one gap of all keys that are not planned yet."""
+        self._extend(ALL[1])
+        self.is_planned = True
+
+    def _extend(self, high: bytes) -> None:
+        self._bounds.append(high)
+        self._checked.append(False)
+        self._written.append(False)
 
     def note_write(self, key: bytes) -> bool:
         """Return whether a row that was written is checked already. If not, the sweep will leave it out."""
@@ -163,30 +175,30 @@ class _Pass:
         """Yield the checks of those leaves, or large values, in the next windows that are intact and not written."""
         sweep = self.next_sweep
         accept = self._accept_leaf if sweep is self._leaves else self._accept_value
-        for number, first_page, transaction, content in sweep.take(windows, read):
-            checked = accept(number, first_page, transaction, content, check)
+        for number, first_page, state, content in sweep.take(windows, read):
+            checked = accept(number, first_page, state, content, check)
             if sweep is self._values and not sweep:
                 self._values, self._values_bytes, self._large = PageSweep(self._page_bytes), 0, []
             if checked is not None:
                 yield checked
 
-    def _accept_leaf(self, leaf: int, page: int, transaction: int, content: bytes, check: CheckRows) -> RowCheck | None:
+    def _accept_leaf(self, leaf: int, page: int, state: FileState, content: bytes, check: CheckRows) -> RowCheck | None:
         if self._written[leaf]:
             return None
-        parsed = leaf_rows(content, (page, self._bounds[leaf], self._bounds[leaf + 1]), transaction)
+        parsed = leaf_rows(state, content, (page, self._bounds[leaf], self._bounds[leaf + 1]))
         if parsed is None or (checked := check(parsed[0])).damaged_rows:
             return None
         self._checked[leaf] = True
         for value in parsed[1]:
-            self._values.add(value.first_page, value.pages, transaction)
+            self._values.add(value.first_page, value.pages, state)
             self._values_bytes += VALUE_BYTES + len(value.key)
             self._large.append(value)
             self._unchecked[value.key] = False
         return checked
 
-    def _accept_value(self, number: int, _: int, transaction: int, content: bytes, check: CheckRows) -> RowCheck | None:
+    def _accept_value(self, number: int, _: int, state: FileState, content: bytes, check: CheckRows) -> RowCheck | None:
         value = self._large[number]
-        stored = None if self._unchecked[value.key] else overflow_value(content, value, transaction)
+        stored = None if self._unchecked[value.key] else overflow_value(state, content, value)
         if stored is None or (checked := check([(value.key, stored)])).damaged_rows:
             insort(self._left_out, value.key)
             return None

@@ -7,6 +7,8 @@ from array import array
 from collections.abc import Callable, Iterator
 from typing import Final, TypeAlias
 
+from trizone.cluster.runtime.lmdb_pages import FileState
+
 WINDOW_BYTES: Final = 256 << 10
 """The most that a cloud volume counts as one operation."""
 
@@ -23,7 +25,8 @@ class PageSweep:
     def __init__(self, page_bytes: int) -> None:
         self._page_bytes = page_bytes
         self._window_pages = max(1, WINDOW_BYTES // page_bytes)
-        self._starts, self._stops, self._transactions = array("Q"), array("Q"), array("Q")
+        self._starts, self._stops = array("Q"), array("Q")
+        self._states: list[FileState] = []
         self._runs: dict[int, array[int]] = {}  # by window
         self._windows: list[int] = []  # a heap
 
@@ -35,8 +38,8 @@ class PageSweep:
         """The share of its windows' pages at which a run begins, as long as none was taken."""
         return len(self._starts) / (self._window_pages * len(self._windows))
 
-    def add(self, first_page: int, pages: int, transaction: int) -> None:
-        """Add a run that belongs to the state after a transaction."""
+    def add(self, first_page: int, pages: int, state: FileState) -> None:
+        """Add a run that belongs to this state of the file."""
         window = first_page // self._window_pages
         if (runs := self._runs.get(window)) is None:
             runs = self._runs[window] = array("I")
@@ -44,15 +47,15 @@ class PageSweep:
         runs.append(len(self._starts))
         self._starts.append(first_page)
         self._stops.append(first_page + pages)
-        self._transactions.append(transaction)
+        self._states.append(state)
 
     def next_reads(self, windows: int) -> list[range]:
         """Return the pages that `take` will read for so many windows."""
         first_of_heap = self._windows[: 1 << windows]
         return [self._span(window) for window in heapq.nsmallest(windows, first_of_heap)]
 
-    def take(self, windows: int, read: ReadPages) -> Iterator[tuple[int, int, int, bytes]]:
-        """Remove the runs of the next windows, and yield the number, first page, transaction and bytes of each.
+    def take(self, windows: int, read: ReadPages) -> Iterator[tuple[int, int, FileState, bytes]]:
+        """Remove the runs of the next windows, and yield the number, first page, state and bytes of each.
 
         The caller may stop at any time. The runs that it has not got stay.
         """
@@ -65,7 +68,7 @@ class PageSweep:
                     del self._runs[heapq.heappop(self._windows)]
                 start, stop = self._starts[run] - span.start, self._stops[run] - span.start
                 content = data[start * self._page_bytes : stop * self._page_bytes]
-                yield run, self._starts[run], self._transactions[run], content
+                yield run, self._starts[run], self._states[run], content
 
     def _span(self, window: int) -> range:
         runs = self._runs[window]
