@@ -143,7 +143,6 @@ class StorageNode:
             election_max=settings.election_timeout_max,
         ).scaled(settings.timer_scale)
         self._seams = seams
-        seams.stores.large = LargeStores(settings.large_store_bytes, partial(_may_deflate, settings, self._catalog))
         self._server: Server | None = None
         self.tasks = Tasks()
         self.errors = NodeErrors(self.tasks, seams.on_error, has_key_service=seams.ring is not None)
@@ -249,6 +248,8 @@ class StorageNode:
             disk, data, settings.cluster_id, seams.random, seams.stores.forget_checkpoints, self.timing.lease
         )
         self._guard = DowngradeGuard(disk, data, self.identity)
+        may_deflate = partial(_may_deflate, settings, self._catalog)
+        seams.stores.large = LargeStores(settings.large_store_bytes, may_deflate, self._guard.set_deflated)
         self._counts = FlushCounts(None if settings.ephemeral else disk, data)
         self.log, recovered, stop = open_log(disk, settings, self.identity, seams.stores, self._counts)
         self._opened.callback(self.log.close)

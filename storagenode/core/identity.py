@@ -8,6 +8,7 @@ has lost data (`trizone/replication/roll_call.py`).
 from __future__ import annotations
 
 import asyncio
+import threading
 from collections.abc import Callable
 from contextlib import closing, suppress
 from functools import partial
@@ -32,7 +33,9 @@ WATCH_INTERVAL_S = 1.0
 _BEFORE_IDENTITY = ("lock", f"{FILE_NAME}.new", "lost+found", "ephemeral", "ephemeral.new", "crash")
 """What an empty data directory may hold. The root of an ext4 volume has `lost+found`."""
 _ENCRYPTED = " (encrypted: it needs a release after 0.2.0)"
-"""Follows the cluster's id in the file. Older releases then take the folder for another cluster's, and say so."""
+_DEFLATED = " (compressed: it needs release 0.7.0 or later)"
+_MARKS = (_DEFLATED, _ENCRYPTED)
+"""They follow the cluster's id in the file. Older releases then take the folder for another cluster's, and say so."""
 
 
 class IdentityError(Exception):
@@ -65,19 +68,33 @@ class Identity(msgspec.Struct, frozen=True, omit_defaults=True):
 
 
 class DowngradeGuard:
-    """Keeps older releases out of a folder with encrypted data, which they would delete as damaged."""
+    """Keeps older releases out of a folder with encrypted data or deflated rows. Any thread may use it.
+
+    They would delete encrypted data as damaged. They refuse a deflated store, but discard it at their fourth start.
+    """
 
     def __init__(self, disk: Disk, directory: str, identity: Identity) -> None:
-        """Read whether the folder is already marked as encrypted. Blocks. Raises OSError."""
-        self._write = partial(_write, disk, directory, identity, is_encrypted=True)
-        self.is_set = _is_encrypted(read_file(disk, f"{directory}/{FILE_NAME}"))
+        """Read how the folder is already marked. Blocks. Raises OSError."""
+        self._write = partial(_write, disk, directory, identity)
+        self._marks = _marks_in(read_file(disk, f"{directory}/{FILE_NAME}"))
+        self._writing = threading.Lock()
+        self.is_set = _ENCRYPTED in self._marks
+        """Whether the folder is marked as encrypted."""
 
     def set(self) -> None:
         """Mark the folder as encrypted, because it has such data or is about to. This blocks, once in its life."""
-        if not self.is_set:
-            with suppress(OSError):  # callers are in the middle of a step; the next one tries again
-                self._write()
-                self.is_set = True
+        self.is_set = self.is_set or self._add(_ENCRYPTED)
+
+    def set_deflated(self) -> bool:
+        """Mark the folder for deflated rows, and return whether that has worked. This blocks, once in its life."""
+        return _DEFLATED in self._marks or self._add(_DEFLATED)
+
+    def _add(self, mark: str) -> bool:
+        with self._writing, suppress(OSError):  # callers are in the middle of a step; the next one tries again
+            if mark not in self._marks:
+                self._write(marks := self._marks | {mark})
+                self._marks = marks
+        return mark in self._marks
 
 
 def former_lease(disk: Disk, directory: str) -> float:
@@ -116,7 +133,7 @@ def start_identity(
         if not identity.keeps_checkpoints:
             forget_checkpoints()
     identity = msgspec.structs.replace(identity, keeps_checkpoints=True, lease=lease)
-    _write(disk, directory, identity, is_encrypted=_is_encrypted(content))
+    _write(disk, directory, identity, _marks_in(content))
     return identity
 
 
@@ -153,18 +170,19 @@ def accept_loss(disk: Disk, directory: str, cluster_id: str) -> None:
     lifted = msgspec.structs.replace(
         last, incarnation=last.incarnation + FORGOTTEN_STARTS_MAX, accepted_losses=last.accepted_losses + 1
     )
-    _write(disk, directory, lifted, is_encrypted=_is_encrypted(content))
+    _write(disk, directory, lifted, _marks_in(content))
     with closing(FlushCounts(disk, directory)) as counts:
         counts.mark(owner=0, flushes=0)  # clears the saved count, which would prove the loss again
         counts.save(counts.heard)
 
 
-def _is_encrypted(content: bytes | None) -> bool:
-    return content is not None and _ENCRYPTED.encode() in content
+def _marks_in(content: bytes | None) -> frozenset[str]:
+    return frozenset(mark for mark in _MARKS if mark.encode() in (content or b""))
 
 
-def _write(disk: Disk, directory: str, identity: Identity, *, is_encrypted: bool) -> None:
-    stored = msgspec.structs.replace(identity, cluster_id=identity.cluster_id + (_ENCRYPTED if is_encrypted else ""))
+def _write(disk: Disk, directory: str, identity: Identity, marks: frozenset[str]) -> None:
+    marked = identity.cluster_id + "".join(mark for mark in _MARKS if mark in marks)
+    stored = msgspec.structs.replace(identity, cluster_id=marked)
     replace_file(disk, directory, FILE_NAME, msgspec.json.encode(stored))
 
 
@@ -174,7 +192,7 @@ def _next(directory: str, content: bytes, cluster_id: str) -> Identity:
         last = msgspec.json.decode(content, type=Identity)
     except msgspec.DecodeError as error:
         raise IdentityError(f"{directory}/{FILE_NAME} cannot be read ({error}): {LogCorrupt.REMEDY}") from error
-    owner = last.cluster_id.removesuffix(_ENCRYPTED)
+    owner = last.cluster_id.removesuffix(_ENCRYPTED).removesuffix(_DEFLATED)
     if owner != cluster_id:
         raise IdentityError(
             f"{directory} belongs to cluster {owner}, and this process was started for cluster {cluster_id}."

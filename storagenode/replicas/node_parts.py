@@ -54,5 +54,5 @@ class NodeParts:
     hand_overs: HandOvers  # transfers leadership
     keys: NodeKeys  # the tables' encryption keys
     plain: PlainData  # whether the disk may hold unencrypted items
-    guard: DowngradeGuard  # keeps older releases away from encrypted data
+    guard: DowngradeGuard  # keeps older releases away from encrypted data and deflated rows
     replacer: Replacer  # swaps a replica's store for a new one

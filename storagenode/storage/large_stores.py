@@ -18,6 +18,8 @@ class LargeStores(NamedTuple):
     threshold_bytes: int = DEFAULT_LARGE_STORE_BYTES
     may_deflate: Callable[[], bool] = lambda: False
     """Whether large stores deflate the rows that they write now."""
+    mark_folder: Callable[[], bool] = lambda: True
+    """Keeps older releases out of the node's folder before it has deflated rows. Returns whether that has worked."""
 
     def includes(self, applied: Applied, live_bytes: int, *, is_deflated: bool) -> bool:
         """Return whether a store with these items, whose rows of all kinds take `live_bytes` of its file, is large."""

@@ -267,7 +267,7 @@ class LmdbStore:
             self.checkpoints.has_loaded = True
 
     def _deflates(self) -> bool:
-        return self.is_large and self._large.may_deflate()
+        return self.is_large and self._large.may_deflate() and self._large.mark_folder()
 
     def _write(self, batch: WriteBatch, deflates: bool, writing: lmdb.Transaction[bytes]) -> tuple[int, Moved]:
         """Write the rows; return the new row sum and each row's part in its change."""
@@ -442,6 +442,8 @@ class LmdbStore:
             raise StoreBroken(f"{path} has rows, but no format")
         outdated = [] if found is None else found.outdated(path)
         self._is_deflated = found is not None and layout.DEFLATED in found.versions
+        if self._is_deflated:  # as the copy of another node's store may be
+            self._large.mark_folder()
         ours = layout.format_row(partition, replica, deflated=self._is_deflated)
         if row == ours:
             return

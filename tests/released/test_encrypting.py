@@ -72,9 +72,17 @@ def test_released_data_is_encrypted_in_place(checks, release, name, tmp_path):
             assert not checks.settled(partial(checks.stored_differences, cluster, expected), SECONDS)
 
 
-def test_release_288832b_refuses_an_encrypted_folder_without_its_catalog_and_changes_nothing(tmp_path):
-    old = version_at("288832b", tmp_path / "old")
-    with running_cluster(tmp_path / "data", ["--encryption-key-file", str(tmp_path / "keys")]) as (endpoint, _):
+@pytest.mark.parametrize(
+    ("release", "flags", "refusal"),
+    [
+        ("288832b", ["--encryption-key-file", "{folder}/keys"], "needs a release after 0.2.0"),
+        ("94c48c3d", ["--set", "large_store_bytes=1"], "needs release 0.7.0"),
+    ],
+    ids=["encrypted", "deflated"],
+)
+def test_a_release_refuses_a_newer_folder_without_its_catalog_and_changes_nothing(tmp_path, release, flags, refusal):
+    old = version_at(release, tmp_path / "old")
+    with running_cluster(tmp_path / "data", [flag.format(folder=tmp_path) for flag in flags]) as (endpoint, _):
         prepare(endpoint.rstrip("/"), "table")
     node = next(tmp_path.glob("data/nodes/*/identity.json")).parent
     (node / "catalog").unlink()
@@ -90,7 +98,7 @@ def test_release_288832b_refuses_an_encrypted_folder_without_its_catalog_and_cha
         settings["auto_admins"] = f"127.0.0.1:{silent.getsockname()[1]}"
         environment = os.environ | {f"TRIZONE_{name.upper()}": value for name, value in settings.items()}
         ended = subprocess.run(command, capture_output=True, text=True, cwd=tmp_path, env=environment)
-    assert (ended.returncode, "needs a release after 0.2.0" in ended.stderr) == (2, True), ended.stderr
+    assert (ended.returncode, refusal in ended.stderr) == (2, True), ended.stderr
     assert files() == before
 
 

@@ -16,6 +16,7 @@ from tests.support.stored_rows import deflated_keys, stored_rows
 from tests.support.waiting import until
 from trizone.autoadmin.level_reports import SETTLE_SECONDS
 from trizone.cluster.features import Feature
+from trizone.cluster.runtime.files import read_file
 from trizone.storagenode.storage import layout
 
 pytestmark = pytest.mark.extended
@@ -33,6 +34,10 @@ async def restart_with(made, **settings):
         configure(member, **settings)
     await restart(made.cluster.nodes, power_lost=False)
     await made.settle()
+
+
+def is_marked(made, name):
+    return b"it needs release 0.7.0" in read_file(made.node(name).disk, "data/identity.json")
 
 
 def deflated_items(made, name):
@@ -79,8 +84,10 @@ def test_an_older_store_is_compacted_once_and_a_rebuild_keeps_its_rows_deflated(
         await asyncio.sleep(3 * AT_REST_S)
         assert [member.node.snapshots.copier.compacted for member in made.cluster.nodes] == [1, 1, 1]
         assert replica(made, "node-a").store.space().file + newest(made, "node-a").manifest.size < before / 3
+        configure(made.node("node-b"), compress_large_stores=False)
         await replace_disk(made, "node-b")
         assert installed(made, "node-b")
+        assert is_marked(made, "node-b")
         assert [deflated_items(made, name) for name in NAMES] == [100] * 3
         made.check()
         await made.check_items()
@@ -142,6 +149,7 @@ def test_nothing_is_deflated_until_the_feature_level_allows_it():
             assert newest(made, name).manifest.content_bytes > hosted.partition.applied.size / 2
             own = layout.format_row(hosted.partition_id, hosted.replica.replica)
             assert (deflated_items(made, name), stored_rows(hosted.store)[layout.FORMAT_KEY]) == (0, own)
+            assert not is_marked(made, name)
         configure(admin, feature_level_max=-1)
         await restart([admin], power_lost=False)
         await asyncio.sleep(SETTLE_SECONDS + 5)
@@ -149,6 +157,7 @@ def test_nothing_is_deflated_until_the_feature_level_allows_it():
         await made.write(10)
         await made.settle()
         assert [deflated_items(made, name) for name in NAMES] == [10] * 3
+        assert all(is_marked(made, name) for name in NAMES)
         await made.check_items()
 
     run(1, story, **LARGE)

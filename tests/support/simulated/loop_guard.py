@@ -14,7 +14,7 @@ from tests.support.simulated.process import current_process
 from trizone.storagenode.replicas.error_log import ERRORS_FILE_VARIABLE
 
 ALLOWED = {
-    "DowngradeGuard.set": "once in the life of a data directory, in the middle of the step that encrypts a store",
+    "DowngradeGuard._add": "once for each mark of a data directory, in the step that encrypts or deflates a store",
     "Replicas._add": "only for a store that is damaged between its creation and its first read",
     "StorageNode._spare_stores": "the node is ending",
     "StorageNode._give_up": "the node is ending",

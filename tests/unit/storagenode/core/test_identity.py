@@ -100,3 +100,13 @@ def test_the_mark_of_encrypted_data_survives_starts_and_changes_only_the_stored_
     assert DowngradeGuard(disk, "node", second).is_set
     with pytest.raises(IdentityError, match="belongs to cluster c1, and"):
         start_identity(disk, "node", "c2", SeededRandom(1), lambda: None)
+
+
+@pytest.mark.parametrize("steps", [("set", "set_deflated"), ("set_deflated", "set")])
+def test_each_mark_keeps_the_other(steps: tuple[str, str]) -> None:
+    disk = SimulatedDisk()
+    for step in steps:
+        getattr(DowngradeGuard(disk, "node", start_identity(disk, "node", "c1", SeededRandom(1), lambda: None)), step)()
+    assert start_identity(disk, "node", "c1", SeededRandom(2), lambda: None).cluster_id == "c1"
+    content = read_file(disk, f"node/{FILE_NAME}") or b""
+    assert (b"(encrypted:" in content, b"(compressed:" in content) == (True, True)

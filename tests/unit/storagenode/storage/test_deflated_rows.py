@@ -110,7 +110,11 @@ def test_a_plain_change_row_whose_checksum_begins_like_a_deflated_item_stays_its
     assert inflate(key, row) == inflate(key, deflate(key, row)) == row
 
 
-@pytest.mark.parametrize("rule", [LargeStores(1 << 20, lambda: True), LargeStores(1, lambda: False)])
+@pytest.mark.parametrize(
+    "rule",
+    [LargeStores(1 << 20, lambda: True), LargeStores(1, lambda: False), LargeStores(1, lambda: True, lambda: False)],
+    ids=["small", "off", "unmarked folder"],
+)
 def test_a_small_store_and_one_that_may_not_deflate_keep_the_former_format(node, rule):
     node.stores.large = rule
     store = node.open()
