@@ -7,7 +7,7 @@ from contextlib import suppress
 
 from trizone.cluster.system.page_cache import CachedFile
 from trizone.storagenode.storage.checkpoints.pages import META_PAGES
-from trizone.storagenode.storage.paging.lookups import EvictablePages, Extent, RowLookup
+from trizone.storagenode.storage.paging.lookups import EXTENT_PAGES_MAX, EvictablePages, Extent, RowLookup
 from trizone.storagenode.storage.paging.tree import TreeSearch, TreeShape
 
 
@@ -64,7 +64,11 @@ class FilePages(EvictablePages):
     def read(self, extents: Sequence[Extent]) -> None:
         """Bring pages into memory. LMDB's own read meets any error again."""
         with suppress(OSError):
-            self._opened().load(extents)
+            file = self._opened()
+            for extent in extents:
+                if len(extent) > EXTENT_PAGES_MAX:  # a walk's, which each page in memory would split into two reads
+                    file.evict_unmapped(extent)
+            file.load(extents)
 
     def rest(self) -> None:
         """Close the file until the next check."""

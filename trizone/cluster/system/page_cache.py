@@ -60,7 +60,7 @@ def stop_readahead(descriptor: int) -> None:
 class CachedFile(ABC):
     """A file, seen as pages of `page_bytes`. It is closed with its last reference. All methods raise OSError.
 
-    Only `load` may run in several threads at once.
+    Only `load` and `evict_unmapped` may run in several threads at once.
     """
 
     _descriptor = -1
@@ -82,6 +82,11 @@ class CachedFile(ABC):
     @abstractmethod
     def absent(self, first: int, count: int) -> list[int]:
         """Return those of some consecutive pages that may not be in memory."""
+
+    def evict_unmapped(self, extent: range) -> None:
+        """Drop those clean pages of a run that no process has touched through a map."""
+        size = self.page_bytes
+        os.posix_fadvise(self._descriptor, extent.start * size, len(extent) * size, os.POSIX_FADV_DONTNEED)
 
     def load(self, extents: Sequence[range]) -> None:
         """Read runs of pages, all at once, and wait for them."""
