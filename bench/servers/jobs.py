@@ -28,10 +28,10 @@ POLL_S = 0.5
 
 
 def _scrub(cluster: ServerCluster, _: int) -> Progress:
-    replicas = sum(cluster.metric("replicas"))
+    replicas, rows_before = sum(cluster.metric("replicas")), sum(cluster.metric("scrub_rows_checked_total"))
     while True:
         is_done = sum(cluster.metric("scrub_replicas_checked_total")) >= replicas
-        yield sum(cluster.metric("scrub_rows_checked_total")) / len(NODES)
+        yield sum(cluster.metric("scrub_rows_checked_total")) - rows_before
         if is_done:
             return
         time.sleep(POLL_S)
@@ -185,6 +185,7 @@ class ServerJob(NamedTuple):
     """`run` gets the number of the table's items. `prepare` gets the stopped cluster, and the nodes' settings.
 
     `upkeep` names the settings that return to their defaults. Such a job begins by itself when the nodes start.
+    Its counts then include the start, unless it can tell what it has done since, and `counts_start` is False.
     The node `late` is started by `begin`, which gets its memory, and returns when the measurement is to begin.
     """
 
@@ -194,10 +195,11 @@ class ServerJob(NamedTuple):
     prepare: Callable[[ServerCluster, Mapping[str, object]], None] | None = None
     late: str = ""
     begin: Callable[[ServerCluster, int], None] | None = None
+    counts_start: bool = True
 
 
 JOBS = {
-    "scrub": ServerJob(_scrub, upkeep=("scrub_bytes_per_second",)),
+    "scrub": ServerJob(_scrub, upkeep=("scrub_bytes_per_second",), counts_start=False),
     "snapshots": ServerJob(_snapshots, upkeep=("snapshot_log_bytes",), prepare=_remove_snapshots),
     "rebuild": ServerJob(_rebuild, prepare=_remove_state, late=REBUILT, begin=_start_rebuilt),
     "backup": ServerJob(_backup),

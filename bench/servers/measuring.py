@@ -88,7 +88,7 @@ class ServerRound:
             if job.begin:
                 job.begin(counters.cluster, self.options.rebuilt_memory or self.options.memory)
             began = time.monotonic()
-            with counters.counting(from_start=bool(job.upkeep)) as used:
+            with counters.counting(from_start=bool(job.upkeep) and job.counts_start) as used:
                 for done in progress:
                     items = done
                     if time.monotonic() > began + self.options.job_seconds:
