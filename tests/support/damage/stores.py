@@ -11,6 +11,7 @@ from itertools import islice
 from random import Random
 
 from tests.support.damage.pages import Pages, damaged, put_back
+from tests.support.stored_rows import deflated_keys
 from tests.support.walks import verified
 from trizone.cluster.runtime.lmdb_structure import structural_damage
 from trizone.cluster.system.page_cache import SEES_PAGE_CACHE
@@ -18,6 +19,7 @@ from trizone.dynamo import codec
 from trizone.dynamo.change import encode_change
 from trizone.storagenode.core.store_errors import DAMAGE
 from trizone.storagenode.storage import layout
+from trizone.storagenode.storage.large_stores import LargeStores
 from trizone.storagenode.storage.lmdb_store import LmdbStore
 from trizone.storagenode.storage.memory_store import MemoryStore
 from trizone.storagenode.storage.paging.probe import RowProbe
@@ -30,10 +32,10 @@ KEYS = sorted(Random(number).randbytes(16) + b"k" * 150 for number in range(240)
 """Long keys give a small tree three levels."""
 
 
-def batch_at(position):
+def batch_at(position, padding=b""):
     random, batch = Random(position), WriteBatch(Applied(position * 5, 1))
     for number, key in enumerate(random.sample(KEYS, 20)):
-        body = random.randbytes(5000 if random.random() < 0.03 else 100)
+        body = random.randbytes(5000 if random.random() < 0.03 else 100) + padding
         batch.items[key] = stored = codec.encode(key, body, (0, 0, len(body), position, position))
         if number < 3:
             batch.changes.append((position * 5, number, encode_change(key, b"", stored, 0)))
@@ -101,15 +103,19 @@ def search_for_pages(store):
 class StoreTrials:
     """Each trial runs in a child process, because LMDB may crash."""
 
-    def __init__(self, folder):
+    def __init__(self, folder, *, deflates=False):
+        """Deflated rows take about as much room as the plain ones, so that the trees are alike."""
+        self._batch_at = partial(batch_at, padding=bytes(2000 if deflates else 0))
+        self._large = LargeStores(0, lambda: deflates)
         self._folder, self._file = folder / "store", folder / "store" / "data.mdb"
         self._folder.mkdir()
-        store, model = LmdbStore(str(self._folder), 1, 1), MemoryStore()
+        store, model = LmdbStore(str(self._folder), 1, 1, large=self._large), MemoryStore()
         for position in range(1, WRITES + 1):
-            store.write(batch_at(position))
-            model.write(batch_at(position))
+            store.write(self._batch_at(position))
+            model.write(self._batch_at(position))
             if position == OLDER:
                 self._older = Pages(self._file.read_bytes())
+        assert len(deflated_keys(store)) > 200 if deflates else not deflated_keys(store)
         store.close()
         self._now, self._answers = Pages(self._file.read_bytes()), [read(model) for read in READS]
 
@@ -145,10 +151,10 @@ class StoreTrials:
         if not while_open:
             put_back(self._file, content)
         try:
-            store = LmdbStore(str(self._folder), 1, 1)
+            store = LmdbStore(str(self._folder), 1, 1, large=self._large)
             is_noticed = store.applied().position < 5 * WRITES
             for position in range(store.applied().position // 5 + 1, WRITES + 1):  # as the log would
-                store.write(batch_at(position))
+                store.write(self._batch_at(position))
         except DAMAGE:
             return "repaired"
         if while_open:
@@ -165,7 +171,7 @@ class StoreTrials:
         try:
             for position in (WRITES + 1, WRITES + 2):
                 verified(store)
-                store.write(batch_at(position))
+                store.write(self._batch_at(position))
         except DAMAGE:
             return "wrong until scrub" if is_wrong else "repaired"
         return "wrong" if is_wrong else "repaired" if is_noticed else "harmless"
