@@ -30,12 +30,19 @@ async def run_export(run: JobRun) -> None:
         run.job = run.job.with_details(
             msgspec.structs.replace(transfer, counts=TransferCounts(state.items, size=state.size))
         )
-        run.advance(round(state.fraction * 1000), 1000, msgspec.json.encode(checkpoint))
+        encoded = msgspec.json.encode(msgspec.structs.replace(checkpoint, is_verified=True))
+        run.advance(round(state.fraction * 1000), 1000, encoded)
         await run.save()
 
     bucket = output_bucket(context.storage, transfer.request)
     writer = ExportWriter(export_of(run.job), bucket, context.clock, context.random, save)
-    await writer.write(_source(run, transfer), msgspec.json.decode(run.checkpoint or b"{}", type=ExportState))
+    await writer.write(_source(run, transfer), _checkpoint(run, transfer))
+
+
+def _checkpoint(run: JobRun, transfer: Transfer) -> ExportState:
+    """Return where the export resumes. It starts over if an older router has saved live items before their recheck."""
+    state = msgspec.json.decode(run.checkpoint or b"{}", type=ExportState)
+    return state if state.is_verified or state.written or transfer.archived is not None else ExportState()
 
 
 def _source(run: JobRun, transfer: Transfer) -> RecordSource:

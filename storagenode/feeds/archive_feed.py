@@ -59,12 +59,12 @@ class ArchiveFeeds:
         self.loop = loop
         self.clock = parts.clock
         self.backlogs: dict[Feed, int] = {}  # the bytes of each stalled feed
+        self.copies = RemoteCopies(parts.clock, COPY_IDLE_S)
         self._settings = parts.settings
         self._space = parts.space
         self._short_nodes = parts.peers.short_nodes
         self._share = parts.level.shares[NodeJob.BACKGROUND_REQUESTS]
         self._level = parts.level
-        self._copies = RemoteCopies(parts.clock, COPY_IDLE_S)
         loop.register(ARCHIVE, Consumer(lambda hosted, reader: ArchiveFeed(self, hosted, reader), CHECKPOINT_S))
 
     def handle(self, hosted: HostedReplica, request: storage_pb2.ArchiveRead, responder: Responder) -> None:
@@ -82,10 +82,10 @@ class ArchiveFeeds:
         if request.items_from:
             rows = item_slice(hosted.store, request.items_from, self._share.step_size(SLICE_BYTES))
             rows.busy, rows.source = self._level.slows(NodeJob.BACKUPS), source_of(hosted)
-            self._copies.use(hosted).note_read()
+            self.copies.use(hosted).note_read()
         elif request.verify:
             rows = storage_pb2.ArchiveRows(busy=self._level.slows(NodeJob.BACKUPS), source=source_of(hosted))
-            rows.verifying = not self._copies.use(hosted).step(self._share.step_size(STEP_ROWS))
+            rows.verifying = not self.copies.use(hosted).step(self._share.step_size(STEP_ROWS))
         else:
             rows = feed.read(request) if request.changes else storage_pb2.ArchiveRows(position=applied.position)
         rows.epoch, rows.sealed_at = applied.epoch, hosted.partition.readers.span.end
@@ -100,7 +100,7 @@ class ArchiveFeeds:
         if request.items_from:
             probe.expect_items(request.items_from, SLICE_ITEMS, self._share.step_size(SLICE_BYTES))
         elif request.verify:
-            self._copies.peek(hosted).expect_step(self._share.step_size(STEP_ROWS), probe)
+            self.copies.peek(hosted).expect_step(self._share.step_size(STEP_ROWS), probe)
         elif request.changes:
             expect_changes(request.after, probe)
 
@@ -211,6 +211,7 @@ class ArchiveFeed(Feed):
         measured.append((last, size))
 
     def close(self) -> None:
-        """Forget the backlog's size."""
+        """Forget the backlog's size, and the reads of a snapshot that can no longer be finished here."""
+        self._feeds.copies.forget(self.hosted)
         self._measured.clear()
         self._feeds.backlogs.pop(self, None)

@@ -34,7 +34,7 @@ class RemoteCopies:
         self._copies.pop((hosted, job), None)
         self._copies[hosted, job] = copy, self._clock.boottime()
         if len(self._copies) > self._copies_max:
-            self._forget(next(iter(self._copies)))
+            self.forget(*next(iter(self._copies)))
         self._timer = self._timer or asyncio.get_running_loop().call_later(SWEEP_INTERVAL_S, self._sweep)
         return copy
 
@@ -45,13 +45,15 @@ class RemoteCopies:
             copy.close()
         return copy
 
+    def forget(self, hosted: HostedReplica, job: int = 0) -> None:
+        """Give up the job's copy of this replica, if it has one."""
+        self.peek(hosted, job).close()
+        self._copies.pop((hosted, job), None)
+
     def _sweep(self) -> None:
         """Forget the copies that are idle, or whose replica no longer leads their term."""
         used_since = self._clock.boottime() - self._idle_s
         for (hosted, job), (copy, used_at) in list(self._copies.items()):
             if used_at < used_since or copy.is_lost or hosted.replica.role != "leader":
-                self._forget((hosted, job))
+                self.forget(hosted, job)
         self._timer = asyncio.get_running_loop().call_later(SWEEP_INTERVAL_S, self._sweep) if self._copies else None
-
-    def _forget(self, key: tuple[HostedReplica, int]) -> None:
-        self._copies.pop(key)[0].close()

@@ -1,7 +1,7 @@
-"""Verifies a replica's store for an export of a live table, so that damage cannot silently drop items from the export.
+"""Verifies a replica's store for a live table's export or a strong table's refill, so that damage drops no item.
 
-An export's scan has an id. After its pages, the router asks for a *recheck*, and compares the `source` of all replies.
-Verification takes many steps, one for each request: until it has passed, the reply is `verifying`, and the router asks
+Such a job's scan has an id. After its pages, the job asks for a *recheck*, and compares the `source` of all replies.
+Verification takes many steps, one for each request: until it has passed, the reply is `verifying`, and the job asks
 again. An older router cannot read pages again (`rereads`), so for it the store is also verified before the first page.
 """
 
@@ -40,14 +40,14 @@ class VerifiedScans:
     def verification_reply(self, hosted: HostedReplica, query: storage_pb2.Query) -> storage_pb2.QueryReply | None:
         """Advance the scan's verification and return the reply, or else note a read of items and return None.
 
-        Damage raises, so the router's retry reaches another source. An older router would not notice that, so its
-        recheck gets the reply `damaged`.
+        Damage raises, so the router's retry reaches another source. An older router would not notice that, so it
+        gets the reply `damaged`, unless it has read nothing of the partition yet.
         """
         copy = self._copies.use(hosted, query.scan)
         try:
             is_running = _verifies(query, copy) and not copy.step(self._share.step_size(STEP_ROWS))
         except DAMAGE as error:
-            if query.rereads or not query.is_recheck:
+            if query.rereads or (not query.is_recheck and query.start <= hosted.keys.low):
                 raise
             hosted.found_damage(error)
             return storage_pb2.QueryReply(damaged=True)

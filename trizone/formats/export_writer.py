@@ -47,7 +47,7 @@ class ExportState(msgspec.Struct, frozen=True, omit_defaults=True):
     `receipt` names the last complete data file's receipt, and is empty before the first.
     `written` says that all data files are complete, and `published` that the manifests are too.
     `ahead` is the state after a later file, whose last records came from its `source` and are not verified yet. An
-    older router ignores it, and so resumes at verified records.
+    older router ignores it, and so resumes at verified records. Its own checkpoints lack `is_verified`.
     """
 
     position: bytes = b""
@@ -59,6 +59,7 @@ class ExportState(msgspec.Struct, frozen=True, omit_defaults=True):
     published: bool = False
     ahead: ExportState | None = None
     source: bytes = b""
+    is_verified: bool = False
 
 
 class _Receipt(msgspec.Struct, frozen=True):

@@ -23,17 +23,23 @@ from tests.simulation.storage.hidden_rows import (
 from tests.support.waiting import until
 from trizone.cluster.requests.call import Call
 from trizone.cluster.wire import storage_pb2
+from trizone.dynamo.keys import next_key
 from trizone.formats import export_writer
+from trizone.router.jobs.run import JobRun
 from trizone.storagenode.connections.router_connection import Responder
 from trizone.storagenode.feeds.reader_loop import ReaderLoop
 from trizone.storagenode.replicas import verified_copy
 from trizone.storagenode.replicas.health import Damage
+from trizone.storagenode.replicas.remote_copies import SWEEP_INTERVAL_S
+from trizone.storagenode.serving import verified_scans
 from trizone.storagenode.serving.verified_scans import VerifiedScans
 from trizone.storagenode.state.expiry import Expiry
 from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.integrity.verification import Verification
 
 pytestmark = pytest.mark.extended
+
+OLDER_CHECKPOINT = ("position", "fraction", "items", "size", "receipt", "written", "published")
 
 
 class HeldExport:
@@ -162,18 +168,81 @@ def test_an_export_reads_again_what_a_damaged_store_has_sent(event, monkeypatch)
     run(1, story)
 
 
-@pytest.mark.parametrize("pause_s", [0, 90], ids=["remembered", "forgotten"])
-def test_a_compaction_does_not_hide_damage_from_an_export(pause_s, monkeypatch):
+async def scan(world, scan_id, **fields):
+    """Send a query as an older router's export does."""
+    executor = world.cluster.routers[0].router.executor
+    table = executor.topology.table_named(TABLE)
+    (partition,) = executor.topology.partitions_of(table.id)
+    query = storage_pb2.Query(consistent=True, scan=scan_id, **fields)
+    while (reply := (await executor.call(Call.to(partition, table, query))).query).verifying:
+        pass
+    return reply
+
+
+@pytest.fixture
+def _short_memory(monkeypatch):
+    monkeypatch.setattr(verified_scans, "SCANS_MAX", 4)
+    monkeypatch.setattr(verified_scans, "SCAN_IDLE_S", 5.0)
+
+
+async def the_scan_is_idle(_world):
+    await asyncio.sleep(verified_scans.SCAN_IDLE_S + 2 * SWEEP_INTERVAL_S)
+
+
+async def other_scans_evict_it(world):
+    for scan_id in range(100, 100 + verified_scans.SCANS_MAX):
+        await scan(world, scan_id, rereads=True, limit=1)
+    hosted = replica(world, leader(world))
+    assert len(hosted.unverified_copies) == verified_scans.SCANS_MAX
+    for copy in list(hosted.unverified_copies):  # only the first scan's hold on compactions is in question
+        copy.close()
+
+
+@pytest.mark.usefixtures("_short_memory")
+@pytest.mark.parametrize("event", [nothing_else_happens, the_scan_is_idle, other_scans_evict_it])
+def test_a_compaction_does_not_hide_damage_from_an_export(event, monkeypatch):
     async def story(world):
         member, hosted = await filled(world, leader)
         copier = member.node.snapshots.copier
         snapshot = await copier._take(hosted)
         damage_at_first_read(hosted)
         await export.start(world)
-        await asyncio.sleep(pause_s)
+        await event(world)
         await copier._compact(hosted, snapshot)
         await export.finish(world)
-        assert copier.compacted == bool(pause_s)  # only an export that seems abandoned does not hold it up
+        assert copier.compacted == (event is not nothing_else_happens)  # a forgotten export does not hold it up
+
+    export = HeldExport(monkeypatch)
+    run(1, story)
+
+
+def test_an_export_outlasts_the_same_damage_in_all_replicas(monkeypatch):
+    async def story(world):
+        await filled(world, leader)
+        await export.start(world)
+        for member in world.cluster.nodes:
+            hide_a_row(replica(world, member.name))
+        await export.finish(world)
+
+    export = HeldExport(monkeypatch)
+    monkeypatch.setattr(verified_scans, "STEP_ROWS", 8)
+    run(1, story)
+
+
+def test_an_export_does_not_trust_an_older_routers_checkpoint(monkeypatch):
+    """That router saves files before their recheck."""
+
+    def as_an_older_router(job, done, total, checkpoint, advance=JobRun.advance):
+        state = json.loads(checkpoint)
+        known = {name: value for name, value in state.get("ahead", state).items() if name in OLDER_CHECKPOINT}
+        advance(job, done, total, json.dumps(known).encode())
+
+    async def story(world):
+        damage_at_first_read((await filled(world, leader))[1])
+        with patch.object(JobRun, "advance", as_an_older_router):
+            await export.start(world)
+            await the_router_restarts_and_the_leader_moves(world)
+        await export.finish(world)
 
     export = HeldExport(monkeypatch)
     run(1, story)
@@ -236,19 +305,40 @@ def test_an_export_reads_again_after_an_older_node_has_failed_its_recheck(monkey
 
 def test_an_older_routers_scan_is_verified_before_its_first_page_and_fails_its_recheck():
     async def story(world):
-        async def read(**fields):
-            executor = world.cluster.routers[0].router.executor
-            table = executor.topology.table_named(TABLE)
-            (partition,) = executor.topology.partitions_of(table.id)
-            query = storage_pb2.Query(consistent=True, scan=7, **fields)
-            while (reply := (await executor.call(Call.to(partition, table, query))).query).verifying:
-                pass
-            return reply
-
         hide_a_row((await filled(world, leader))[1])
-        assert (await read()).count == ITEMS
+        assert (await scan(world, 7)).count == ITEMS
         hide_a_row(replica(world, leader(world)))
-        assert (await read(is_recheck=True)).damaged
+        assert (await scan(world, 7, is_recheck=True)).damaged
+
+    run(1, story)
+
+
+@pytest.mark.usefixtures("_short_memory")
+def test_an_older_routers_scan_learns_of_damage_after_the_node_has_forgotten_it():
+    """If the node refused the page, that router would read on at the next leader, and pass its recheck there."""
+
+    async def story(world):
+        _, hosted = await filled(world, leader)
+        damage_at_first_read(hosted)
+        first = await scan(world, 7, limit=ITEMS // 2)
+        await other_scans_evict_it(world)
+        assert (await scan(world, 7, start=next_key(first.last_key))).damaged
+
+    run(1, story)
+
+
+def test_a_snapshot_that_is_no_longer_wanted_holds_up_no_compaction():
+    async def story(world):
+        async def recover(is_enabled):
+            wanted = {"PointInTimeRecoveryEnabled": is_enabled}
+            await call(world, "UpdateContinuousBackups", TableName=TABLE, PointInTimeRecoverySpecification=wanted)
+
+        _, hosted = await filled(world, leader)
+        with patch.object(Verification, "step", return_value=False):
+            await recover(True)
+            assert await until(lambda: hosted.unverified_copies, 10)
+            await recover(False)
+            assert await until(lambda: not hosted.unverified_copies, 60, step=1)
 
     run(1, story)
 
