@@ -21,7 +21,7 @@ from trizone.cluster.archive import manifest as manifests
 from trizone.cluster.archive.encoding import RunBuilder, row_count
 from trizone.cluster.archive.manifest import Run, TableSnapshot, with_snapshot
 from trizone.cluster.key_range import ALL_KEYS
-from trizone.cluster.requests.pages import more_rounds
+from trizone.cluster.requests.sources import more_rounds
 from trizone.cluster.runtime.pace import JobSteps
 
 VERIFY_STEP_BYTES: Final = 96 << 10

@@ -16,7 +16,8 @@ import msgspec
 
 from trizone.cluster.ids import random_id
 from trizone.cluster.key_range import ALL_KEYS, KeyRange
-from trizone.cluster.requests.pages import RangePage, more_rounds, pages, read_page
+from trizone.cluster.requests.pages import pages
+from trizone.cluster.requests.sources import ReadSource, more_rounds, passes
 from trizone.cluster.runtime.pace import JobSteps
 from trizone.cluster.wire import storage_pb2
 from trizone.formats.export_lines import RecordPage, RecordsLostError
@@ -48,14 +49,16 @@ class TableScan:
             found, resume_at = page.reply.query, page.rest.low if page.rest else keys.high
             if found.verifying:  # an older node's check before its first page
                 continue
+            source = ReadSource.of(page)
             unverified += found.scanned_count
             has_full_round = self._rounds > 1 and 0 < found.stored_items < unverified * self._rounds
             if verifies := has_full_round or resume_at >= min(page.partition.high, keys.high):
-                await self._verify(page)
+                if not await passes(context.executor, self._table, source, self._scan):
+                    raise RecordsLostError
                 self._scan, unverified = random_id(context.random), 0  # an older node rechecks each id only once
             await steps.resume()
             items = list(map(bytes, _items.decode(b"[%b]" % found.items)))
-            yield RecordPage(items, found.size, resume_at, fraction_at(resume_at), _source_of(page), verifies)
+            yield RecordPage(items, found.size, resume_at, fraction_at(resume_at), source.name, verifies)
             steps.end()
 
     def _query(self, keys: KeyRange) -> storage_pb2.Query:
@@ -65,27 +68,6 @@ class TableScan:
         query.MergeFrom(self._selection)
         query.start, query.end = keys.low, keys.high
         return query
-
-    async def _verify(self, page: RangePage) -> None:
-        """Have the page's source verified. Raises RecordsLostError if it is damaged, or another one answers."""
-
-        def recheck(keys: KeyRange) -> storage_pb2.Query:
-            query = self._query(keys)
-            query.is_recheck, query.limit = True, 1
-            return query
-
-        keys = KeyRange(page.partition.low, page.partition.high)
-        while True:
-            answer = await read_page(self._context.executor, self._table, keys, recheck)
-            if answer.reply.query.damaged or _source_of(answer) != _source_of(page):
-                raise RecordsLostError
-            if not answer.reply.query.verifying:
-                return
-
-
-def _source_of(page: RangePage) -> bytes:
-    """Return the name of the page's source. An older node gives none, but verifies its store before its first page."""
-    return page.reply.query.source or b"%d" % page.partition.id
 
 
 def fraction_at(key: bytes) -> float:

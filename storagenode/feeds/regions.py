@@ -22,13 +22,12 @@ from trizone.dynamo.codec import make_stamp
 from trizone.dynamo.regions import OWN, RETURNED, is_global, numbers_of, receiving_regions, region_of
 from trizone.dynamo.table import Table
 from trizone.storagenode.connections.router_connection import Responder
-from trizone.storagenode.core.load_level import NodeJob
 from trizone.storagenode.feeds.feed import Consumer
 from trizone.storagenode.feeds.reader_loop import ReaderLoop
 from trizone.storagenode.feeds.region_feed import RegionFeed
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.node_parts import NodeParts
-from trizone.storagenode.replicas.remote_copies import RemoteCopies
+from trizone.storagenode.replicas.verified_copy import source_of
 from trizone.storagenode.state.attestations import load_attestations
 from trizone.storagenode.state.changes import regional_reads as reads
 from trizone.storagenode.state.changes.readers import REGION, region_reader
@@ -36,15 +35,12 @@ from trizone.storagenode.state.commands.regions import encode_clock, encode_tomb
 from trizone.storagenode.state.received import encode_horizon, load_horizon
 from trizone.storagenode.state.terms import encode_term
 from trizone.storagenode.storage import layout
-from trizone.storagenode.storage.integrity.verification import STEP_ROWS
 from trizone.storagenode.storage.paging.lookups import RowRange
 from trizone.storagenode.storage.paging.probe import RowProbe
 from trizone.storagenode.upkeep.stale_items import StaleItemGuard
 
 CHECKPOINT_SECONDS: Final = 0.5
 """Minimum interval between checkpoints of a region's progress. Later changes are resent after a crash."""
-REFILL_IDLE_S: Final = 3600.0
-"""How long a verification counts after a refill's last read. The refill may wait for that of the other region."""
 
 
 @dataclass(slots=True)
@@ -66,8 +62,6 @@ class Regions:
         self._topology = parts.topology
         self._loop = loop
         self._clock = clock
-        self._share = parts.level.shares[NodeJob.BACKGROUND_REQUESTS]
-        self._refills = RemoteCopies(clock, REFILL_IDLE_S)
         self._led: WeakKeyDictionary[HostedReplica, _LeaderState] = WeakKeyDictionary()
         loop.register(REGION, Consumer(partial(RegionFeed, clock), CHECKPOINT_SECONDS, retention=retention))
 
@@ -98,14 +92,11 @@ class Regions:
                 responder.write(self._drop_tombstones(hosted, request.drop_tombstones))
             case "digest":
                 responder.digest(reads.digest_of(hosted.store, table, request.digest))
-            case _ if request.read_range.verified and not (copy := self._refills.use(hosted)).has_passed:
-                copy.step(self._share.step_size(STEP_ROWS))
-                responder.range(storage_pb2.RangeReply(verifying=True))
             case _:
                 now_ms = int(self._clock.wall() * 1000)
-                responder.range(
-                    reads.range_of(hosted.store, table, request.read_range, now_ms, hosted.partition.roll_call)
-                )
+                page = reads.range_of(hosted.store, table, request.read_range, now_ms, hosted.partition.roll_call)
+                page.source = source_of(hosted)
+                responder.range(page)
 
     def expect(self, hosted: HostedReplica, request: storage_pb2.Request, probe: RowProbe) -> None:
         """Tell the probe which rows `handle` will read. The reader loop fetches those of changes itself."""
@@ -116,8 +107,6 @@ class Regions:
             case "drop_tombstones":
                 low, high = self._of(hosted).tombstones_through or layout.TOMBSTONE, layout.prefix_end(layout.TOMBSTONE)
                 probe.expect_range(RowRange(low, high, reads.TOMBSTONE_ROWS + 2, reads.SLICE_BYTES))
-            case "read_range" if request.read_range.verified and not (copy := self._refills.peek(hosted)).has_passed:
-                copy.expect_step(self._share.step_size(STEP_ROWS), probe)
             case "digest" | "read_range":
                 reads.expect_compared(getattr(request, kind), probe)
 

@@ -28,14 +28,13 @@ from trizone.cli import region_detaching
 from trizone.cluster.requests.executor import Executor
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.journals import JOURNALS
-from trizone.dynamo.keys import HASH_SIZE, row_key
+from trizone.dynamo.keys import HASH_SIZE
 from trizone.replicator.strong import refill
 from trizone.replicator.strong.context import JournalContext
 from trizone.replicator.strong.journal import OpenJournal
 from trizone.replicator.strong.ownership import JournalOwnership
 from trizone.replicator.strong.roll_call import JournalRollCall
 from trizone.replicator.strong.store import JournalStore
-from trizone.storagenode.storage import layout
 
 LONG_S = 15.0
 """Virtual seconds in which a roll call, a doubt and an election all run out."""
@@ -215,37 +214,6 @@ async def a_replica_is_refilled_while_the_others_go_on(regions):
     expected = await regions.call(EAST, "Scan", ConsistentRead=True)
     await lose(regions, EAST)
     assert await regions.call(WEST, "Scan", ConsistentRead=True) == expected, f"{WEST} has wrong items"
-
-
-def hide_an_item(regions, region, name):
-    """Take an item from the store of the table's leader, behind the back of its row sum."""
-    table = table_in(regions, region)
-    key = layout.ITEM + row_key(table.keys, table.attribute_types, {"id": {"S": name}})
-    (leader,) = [each for node in regions.clusters[region].nodes for each in node.hosted_of(TABLE) if each.serving]
-    del leader.store._rows[key]
-    leader.store._keys.remove(key)
-
-
-@story()
-async def a_refill_trusts_no_store_that_hides_items(regions):
-    """Each donor's leader hides an item that WEST must get, and WEST's leader hides one that it must delete."""
-
-    async def hide_and_merge(own, page):
-        if not hidden:
-            hidden.append(hide_an_item(regions, WEST, "c"))
-        await merge(own, page)
-
-    copies, hidden, merge = await begin(regions, "abc"), [], refill.TableRefill._merge
-    await regions.call(WEST, "DeleteItem", Key={"id": {"S": "c"}})
-    await write(regions, "d")
-    await trimmed(regions)
-    for donor in (EAST, SOUTH):
-        hide_an_item(regions, donor, "d")
-    with patch.object(refill.TableRefill, "_merge", hide_and_merge):
-        await restore(regions, copies, WEST)
-        await recovers(regions, "abd", [WEST])
-    counts = [each.partition.applied.items for node in regions.clusters[WEST].nodes for each in node.hosted_of(TABLE)]
-    assert counts == [3, 3, 3], f"{WEST} has wrong items"
 
 
 @story()

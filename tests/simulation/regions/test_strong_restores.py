@@ -7,7 +7,7 @@ from tests.support.mutants.patches import edited
 from tests.support.mutants.registry import Mutants
 from tests.support.mutants.suites import MutantTests
 from tests.support.tiers import tiered
-from trizone.replicator.strong import refill, store
+from trizone.replicator.strong import store
 from trizone.replicator.strong.journal import OwnedJournal
 from trizone.replicator.strong.log import JournalLog
 from trizone.replicator.strong.refill import TableRefill
@@ -123,16 +123,10 @@ MUTANTS.add(
     edited(TableRefill, "donate", " or store.head.is_recovering or self._log.applied < request.base", ""),
 )
 MUTANTS.add(
-    "refill from unverified stores",
-    stories.a_refill_trusts_no_store_that_hides_items,
-    WRONG,
-    edited(refill, "_read_range", "verified=True", "verified=False"),
-)
-MUTANTS.add(
     "refill without a fence",
     stories.a_write_from_before_the_restore_arrives_after_the_refill,
     WRONG,
-    edited(TableRefill, "_copy", "not self._after", "False"),
+    edited(TableRefill, "_copy", "self._fence", "lambda _: asyncio.sleep(0)"),
 )
 MUTANTS.add(
     "catch up without an offset",

@@ -22,8 +22,6 @@ from trizone.dynamo.table import Table
 
 STALE_PAUSES_S: Final = (0.0, 0.05, 0.1, 0.2, 0.4, 0.8)
 """The pauses before a page is asked for again after a change of the table. The executor mostly knows it at once."""
-ROUNDS_FACTOR: Final = 3
-ROUNDS_MAX: Final = 27
 
 RequestFor: TypeAlias = Callable[[KeyRange], storage_pb2.Query | storage_pb2.ReadRange | storage_pb2.Statistics]
 """Makes the request for a page of the given keys, which all lie in one partition."""
@@ -75,20 +73,12 @@ async def read_page(
             continue
         if reply.HasField("failure"):
             raise error_of(reply.failure)
-        if reply.query.verifying or reply.range.verifying:  # no page yet, so all keys are still to be read
+        if reply.query.verifying:  # no page yet, so all keys are still to be read
             return RangePage(reply, partition, keys)
         last = _last_key(reply)
         if reverse:
             return RangePage(reply, partition, _unless_empty(KeyRange(keys.low, last or part.low)))
         return RangePage(reply, partition, _unless_empty(KeyRange(next_key(last) if last else part.high, keys.high)))
-
-
-def more_rounds(rounds: int) -> int:
-    """Return how often a copy has each partition verified, now that it has lost its unverified pages once more.
-
-    It begins with once, after all of a partition's items. More rounds let it end also where leaders keep changing.
-    """
-    return min(rounds * ROUNDS_FACTOR, ROUNDS_MAX)
 
 
 def _first_partition(topology: Topology, table: Table, keys: KeyRange, reverse: bool) -> Partition:

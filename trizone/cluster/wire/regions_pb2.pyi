@@ -492,22 +492,42 @@ class JournalMessage(_message.Message):
     def __init__(self, journal: _Optional[int] = ..., from_voter: _Optional[int] = ..., to_voter: _Optional[int] = ..., generation: _Optional[int] = ..., append: _Optional[_Union[_members_pb2.Append, _Mapping]] = ..., appended: _Optional[_Union[_replication_pb2.Appended, _Mapping]] = ..., vote_request: _Optional[_Union[_replication_pb2.VoteRequest, _Mapping]] = ..., vote: _Optional[_Union[_replication_pb2.VoteReply, _Mapping]] = ..., beat: _Optional[_Union[JournalBeat, _Mapping]] = ..., beat_reply: _Optional[_Union[JournalBeatReply, _Mapping]] = ..., submission: _Optional[_Union[JournalEntry, _Mapping]] = ..., page_request: _Optional[_Union[JournalPageRequest, _Mapping]] = ..., page: _Optional[_Union[JournalPage, _Mapping]] = ..., flush_counts: _Optional[bytes] = ...) -> None: ...
 
 class JournalPageRequest(_message.Message):
-    __slots__ = ("base", "after")
+    __slots__ = ("base", "after", "recheck", "scan")
     BASE_FIELD_NUMBER: _ClassVar[int]
     AFTER_FIELD_NUMBER: _ClassVar[int]
+    RECHECK_FIELD_NUMBER: _ClassVar[int]
+    SCAN_FIELD_NUMBER: _ClassVar[int]
     base: int
     after: bytes
-    def __init__(self, base: _Optional[int] = ..., after: _Optional[bytes] = ...) -> None: ...
+    recheck: PageSource
+    scan: int
+    def __init__(self, base: _Optional[int] = ..., after: _Optional[bytes] = ..., recheck: _Optional[_Union[PageSource, _Mapping]] = ..., scan: _Optional[int] = ...) -> None: ...
+
+class PageSource(_message.Message):
+    __slots__ = ("name", "low")
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    LOW_FIELD_NUMBER: _ClassVar[int]
+    name: bytes
+    low: bytes
+    def __init__(self, name: _Optional[bytes] = ..., low: _Optional[bytes] = ...) -> None: ...
 
 class JournalPage(_message.Message):
-    __slots__ = ("after", "rows", "is_last")
+    __slots__ = ("after", "rows", "is_last", "sources", "scan", "verifying", "has_passed")
     AFTER_FIELD_NUMBER: _ClassVar[int]
     ROWS_FIELD_NUMBER: _ClassVar[int]
     IS_LAST_FIELD_NUMBER: _ClassVar[int]
+    SOURCES_FIELD_NUMBER: _ClassVar[int]
+    SCAN_FIELD_NUMBER: _ClassVar[int]
+    VERIFYING_FIELD_NUMBER: _ClassVar[int]
+    HAS_PASSED_FIELD_NUMBER: _ClassVar[int]
     after: bytes
     rows: _containers.RepeatedCompositeFieldContainer[_storage_pb2.RegionalRow]
     is_last: bool
-    def __init__(self, after: _Optional[bytes] = ..., rows: _Optional[_Iterable[_Union[_storage_pb2.RegionalRow, _Mapping]]] = ..., is_last: bool = ...) -> None: ...
+    sources: _containers.RepeatedCompositeFieldContainer[PageSource]
+    scan: int
+    verifying: bool
+    has_passed: bool
+    def __init__(self, after: _Optional[bytes] = ..., rows: _Optional[_Iterable[_Union[_storage_pb2.RegionalRow, _Mapping]]] = ..., is_last: bool = ..., sources: _Optional[_Iterable[_Union[PageSource, _Mapping]]] = ..., scan: _Optional[int] = ..., verifying: bool = ..., has_passed: bool = ...) -> None: ...
 
 class JournalBeat(_message.Message):
     __slots__ = ("epoch", "commit", "durable", "applied_by_all", "sent", "lacks_room")

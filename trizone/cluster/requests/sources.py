@@ -1,0 +1,62 @@
+"""Has the store verified from which a job has read pages, since a damaged store can hide items.
+
+A page's *source* is one leader's file in one term. Pages count only once that same source has passed a *recheck* after
+them. Otherwise the job goes back to its last verified page.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Final, NamedTuple
+
+from trizone.cluster.key_range import ALL_KEYS, KeyRange
+from trizone.cluster.requests.pages import PageCalls, RangePage, read_page
+from trizone.cluster.wire import storage_pb2
+from trizone.dynamo.table import Table
+
+ROUNDS_FACTOR: Final = 3
+ROUNDS_MAX: Final = 27
+
+
+class ReadSource(NamedTuple):
+    """The name that a leader gives its file and term, and the first key of its partition."""
+
+    name: bytes
+    low: bytes
+
+    @classmethod
+    def of(cls, page: RangePage) -> ReadSource:
+        """Return the source of a query's or a range's page. An older node names none, so its partition stands in."""
+        return cls(page.reply.query.source or page.reply.range.source or b"%d" % page.partition.id, page.partition.low)
+
+
+async def recheck(calls: PageCalls, table: Callable[[], Table], source: ReadSource, scan: int) -> bool | None:
+    """Have the source take a step of the verification with the id `scan`. Raises ApiError.
+
+    Return whether it has passed, or None if it needs more steps. It has failed also if another source answers.
+    """
+
+    def query(keys: KeyRange) -> storage_pb2.Query:
+        step = storage_pb2.Query(start=keys.low, end=keys.high, limit=1, consistent=True, unmetered=True)
+        step.scan, step.is_recheck, step.rereads = scan, True, True
+        return step
+
+    answer = await read_page(calls, table, KeyRange(source.low, ALL_KEYS.high), query)
+    if answer.reply.query.damaged or ReadSource.of(answer) != source:
+        return False
+    return None if answer.reply.query.verifying else True
+
+
+async def passes(calls: PageCalls, table: Callable[[], Table], source: ReadSource, scan: int) -> bool:
+    """Take all steps of a `recheck`, and return its result. Raises ApiError."""
+    while True:
+        if (has_passed := await recheck(calls, table, source, scan)) is not None:
+            return has_passed
+
+
+def more_rounds(rounds: int) -> int:
+    """Return how often a copy has each partition verified, now that it has lost its unverified pages once more.
+
+    It begins with once, after all of a partition's items. More rounds let it end also where leaders keep changing.
+    """
+    return min(rounds * ROUNDS_FACTOR, ROUNDS_MAX)
