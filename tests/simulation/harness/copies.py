@@ -5,11 +5,15 @@ from unittest.mock import patch
 
 from tests.simulation.harness.cluster import NodeMember, Place, SimulatedCluster
 from trizone.storagenode.storage.encrypted_rows import ReplicaKeys
+from trizone.storagenode.storage.large_stores import LargeStores
 
 
 def _copied(disks):
-    """A store's keys are in the memory of its process, not on its disk."""
-    with patch.object(ReplicaKeys, "__deepcopy__", lambda *_: ReplicaKeys(), create=True):
+    """A store's keys, and the rules for large stores, are in the memory of its process, not on its disk."""
+    with (
+        patch.object(ReplicaKeys, "__deepcopy__", lambda *_: ReplicaKeys(), create=True),
+        patch.object(LargeStores, "__deepcopy__", lambda *_: LargeStores(), create=True),
+    ):
         return deepcopy(disks)
 
 
