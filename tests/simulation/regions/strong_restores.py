@@ -257,6 +257,7 @@ async def a_witness_discards_its_old_entries_and_votes_again(regions):
     is_clean = await until(lambda: {each.partition.applied.items for each in hosted} == {2}, 5, step=0.05)
     assert is_clean, "rows are left beside the head and the owner"
     await lose(regions, EAST)
+    assert await until(lambda: opened(regions, WEST).voter.leader == WEST, 10, step=0.05), "the witness does not vote"
     assert await ids(regions, WEST) == "abc"
 
 
