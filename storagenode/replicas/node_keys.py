@@ -6,10 +6,13 @@ and caches the result. That service may be unreachable, or may *refuse* a key, a
 
 from __future__ import annotations
 
+import asyncio
+from contextlib import suppress
 from typing import Final
 
 from trizone.cluster.encryption.envelope import TableCipher
 from trizone.cluster.encryption.key_ring import KeyRing
+from trizone.cluster.encryption.key_service import KeyRefusedError, KeyUnreachableError
 from trizone.cluster.wire.common_pb2 import Refusal
 from trizone.dynamo.table import TableKeys
 
@@ -31,6 +34,13 @@ class NodeKeys:
     def cipher(self, keys: TableKeys) -> TableCipher | None:
         """Return the cipher, or None if the keys are refused or missing. Missing ones are fetched in the background."""
         return self.ring.cipher(keys) if self.ring is not None and self.active and not self.refusal(keys) else None
+
+    async def wait_for(self, keys: TableKeys, timeout_s: float) -> None:
+        """Wait until the key service has supplied or refused these keys, or has failed to answer."""
+        if self.ring is not None and self.active:
+            with suppress(TimeoutError, KeyRefusedError, KeyUnreachableError):
+                async with asyncio.timeout(timeout_s):
+                    await self.ring.load(keys)
 
     def refusal(self, keys: TableKeys) -> str | None:
         """Return DynamoDB's error message while the key service refuses these keys, and otherwise None."""

@@ -18,7 +18,7 @@ from trizone.cluster.wire import replication_pb2
 from trizone.storagenode.core.store_errors import StoreBroken, StoreError
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.node_parts import NodeParts
-from trizone.storagenode.snapshots.copier import SnapshotCopier, discarding_on_error
+from trizone.storagenode.snapshots.copier import IDLE_SYNC_BYTES, SnapshotCopier, discarding_on_error
 from trizone.storagenode.snapshots.walking import RowsDamaged, require_whole
 from trizone.storagenode.storage.file_pieces import FileCheck, is_piece
 from trizone.storagenode.storage.snapshot_folder import Snapshot, SnapshotWriter
@@ -125,8 +125,8 @@ class FileDownload(Download):
             self._restoration = await self._run(partial(self._parts.stores.receive, *ids))
         assert self._writer is not None
         for piece in pieces:
-            sync_bytes = self._copier.sync_bytes
-            await self._run(partial(_write_piece, piece, self._check, self._writer, self._restoration, sync_bytes))
+            is_busy = self._copier.pace.is_busy()
+            await self._run(partial(_write_piece, piece, self._check, self._writer, self._restoration, is_busy))
 
     async def finish(self) -> Manifest:
         """Account for every page, and then make the download a durable snapshot of the paged form."""
@@ -170,14 +170,20 @@ class FileDownload(Download):
 
 
 def _write_piece(
-    piece: bytes, check: FileCheck, writer: SnapshotWriter, restoration: Restoration, sync_bytes: int
+    piece: bytes, check: FileCheck, writer: SnapshotWriter, restoration: Restoration, is_busy: bool
 ) -> None:
+    """Check and write one piece. Beside clients it goes to the disk at once, so that a log sync waits for no more."""
     try:
         pages = check.take(piece)
     except StoreBroken as error:
         raise RowsDamaged(str(error)) from error
-    writer.write(pages, sync_bytes)
-    restoration.decode(pages, sync_bytes)()
+    writer.write(pages, IDLE_SYNC_BYTES)
+    restoration.decode(pages, IDLE_SYNC_BYTES)()
+    # The verification and the clients will need the branches, and each would cost a read of its own.
+    restoration.keep_cached(check.branches(check.taken_bytes - len(pages), check.taken_bytes))
+    if is_busy:
+        writer.write_back(len(pages))
+        restoration.write_back(len(pages))
 
 
 async def _no_pause(_size: int) -> None:

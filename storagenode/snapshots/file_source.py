@@ -33,6 +33,7 @@ from trizone.storagenode.replicas.states import StorePurpose
 from trizone.storagenode.snapshots.copier import is_wasteful, manifest_of
 from trizone.storagenode.snapshots.pin_growth import PinGrowth
 from trizone.storagenode.snapshots.trimmer import LogTrimmer
+from trizone.storagenode.snapshots.trimming import has_logged
 from trizone.storagenode.snapshots.walking import RowsDamaged, require_whole
 from trizone.storagenode.storage.file_pieces import FileCheck
 from trizone.storagenode.storage.lmdb_store import LmdbStore
@@ -47,7 +48,7 @@ READ_WAIT_S: Final = 1.0
 """How long a call waits for the disk. The read goes on, and serves the next call."""
 FALLBACK_S: Final = 60.0
 """After a file has failed, its partition sends snapshots until no peer has asked for one for so long."""
-DEFAULT_SPEEDUP: Final = 3
+DEFAULT_SPEEDUP: Final = 4
 """The default rate limit suits copies by key, which read single pages. A file may go so many times as fast."""
 
 _Request = replication_pb2.SnapshotRequest
@@ -106,7 +107,9 @@ class FileSender:
 
     def learn_from(self, hosted: HostedReplica, request: _Request) -> None:
         """Act on what a request says of the file that the peer is fetching."""
-        if request.damaged:
+        if not (request.file or request.pieces):  # it takes only a snapshot now
+            self._close(request.partition, request.from_node)
+        elif request.damaged:
             self._close(request.partition, request.from_node)
             if hosted not in self._suspects:
                 self._suspects.add(hosted)
@@ -179,7 +182,8 @@ class FileSender:
             return None
         manifest = replace(manifest_of(hosted, pin.file.applied), size=pin.file.size, chunk_bytes=0)
         transfer = self._transfers[key] = _Transfer(pin, encode_manifest(manifest), self._time.now())
-        self._trimmer.pin_for_file(*key, manifest.position)
+        if not has_logged(hosted, request.from_node, manifest.position):
+            self._trimmer.pin_for_file(*key, manifest.position)
         return transfer
 
     def _pin(self, hosted: HostedReplica) -> _Pin | None:

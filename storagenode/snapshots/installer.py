@@ -56,6 +56,8 @@ POLL_INTERVAL_S: Final = 0.5
 """Retry interval while the source is unreachable or has no snapshot yet."""
 KEEP_ALIVE_INTERVAL_S: Final = 4.0
 """While this node's own rate limit pauses a fetch, it calls this often so that the source keeps the snapshot open."""
+KEYS_TIMEOUT_S: Final = 2.0
+"""How long a fetch waits for encryption keys that are on their way, as after a start. A file needs them."""
 FETCHES_MAX: Final = 4
 """How many fetches a node runs at once. Each holds one slot."""
 EMPTY_CALLS_MAX: Final = 40
@@ -160,6 +162,8 @@ class Installer:
         """Retry while a snapshot is wanted. If the log is complete and idle, no append would trigger a retry."""
         backoff = Backoff(RETRY_INTERVAL_S, RETRY_INTERVAL_MAX_S)
         try:
+            if (keys := hosted.store.keys).missing and keys.record is not None:
+                await self._parts.keys.wait_for(keys.record.keys, KEYS_TIMEOUT_S)
             while self._source_of(hosted, fetch) and not fetch.is_superseded:
                 must_back_off = await self._attempt(hosted, fetch) or fetch.outcome is FetchOutcome.DAMAGED
                 if self._source_of(hosted, fetch):
@@ -232,7 +236,7 @@ class Installer:
                 return
             fetch.progress.installing()
             async with self._keeping_log(hosted, fetch):
-                await self._put_in_place(hosted, fetch, snapshot)
+                await self._put_in_place(hosted, snapshot)
         except RowsDamaged:  # its source would otherwise offer it again and again
             if (download := fetch.download) is not None:
                 report = _Request(manifest=download.encoded, file=download.file, chunk=download.chunks, damaged=True)
@@ -367,12 +371,13 @@ class Installer:
         # `commit` lets a source without a leader apply its log that far.
         # A source may lack later entries, or have others in their place, so this names no more than is needed.
         commit = min(position, max(hosted.replica.commit, self._log.snapshot_position(hosted.partition_id)))
+        pieces = 0 if hosted.store.keys.missing else fetch.pieces  # nobody else verifies the rows of a file
         request = _Request(
             position=position,
             manifest=b"" if incoming is None else incoming.encoded,
             chunk=chunk,
-            file=0 if incoming is None else incoming.file,
-            pieces=0 if hosted.store.keys.missing else fetch.pieces,  # nobody has verified the rows of a file
+            file=incoming.file if incoming is not None and pieces else 0,
+            pieces=pieces,
             commit=commit,
             commit_epoch=hosted.replica.epoch_at(commit),
             epoch=hosted.replica.epoch,
@@ -498,7 +503,7 @@ class Installer:
 
     # --- installing ---
 
-    async def _put_in_place(self, hosted: HostedReplica, fetch: _Fetch, snapshot: Snapshot) -> None:
+    async def _put_in_place(self, hosted: HostedReplica, snapshot: Snapshot) -> None:
         """Make a downloaded snapshot the replica's state: build its store, record it in the log, and swap it in.
 
         The snapshot is deleted if its store cannot be built, or is no longer wanted once it is.
@@ -508,7 +513,7 @@ class Installer:
             self.installed += 1
             _log.info("partition %d is at position %d by a snapshot", hosted.partition_id, snapshot.position)
 
-        build, is_wanted = partial(self._build_store, hosted, fetch, snapshot), partial(_is_wanted, hosted, snapshot)
+        build, is_wanted = partial(self._build_store, hosted, snapshot), partial(_is_wanted, hosted, snapshot)
         replacement = Replacement(Cause.PEER, build, is_wanted, manifest=snapshot.manifest, on_resumed=count)
         try:
             is_installed = await self._replacer.replace(hosted, replacement)
@@ -517,8 +522,9 @@ class Installer:
             raise
         await self._executor.run(partial(self._folder.remove_older if is_installed else self._folder.remove, snapshot))
 
-    async def _build_store(self, hosted: HostedReplica, fetch: _Fetch, snapshot: Snapshot) -> Staged:
+    async def _build_store(self, hosted: HostedReplica, snapshot: Snapshot) -> Staged:
         """Build and verify a store. Raises SnapshotCorrupt, RowsDamaged, and OSError for all that proves no damage."""
+        fetch = self._running[hosted.partition_id]
         assert fetch.download is not None
         try:
             return await fetch.download.build(snapshot)

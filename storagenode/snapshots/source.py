@@ -36,6 +36,7 @@ from trizone.storagenode.snapshots.copier import SnapshotCopier
 from trizone.storagenode.snapshots.file_source import FileSender, charged_bytes
 from trizone.storagenode.snapshots.keeper import SnapshotKeeper
 from trizone.storagenode.snapshots.trimmer import LogTrimmer
+from trizone.storagenode.snapshots.trimming import has_logged
 from trizone.storagenode.state.commands.indexes import encode_read
 from trizone.storagenode.storage.snapshot_folder import Snapshot, SnapshotCorrupt, SnapshotReader
 from trizone.storagenode.storage.snapshot_manifest import encode_manifest
@@ -109,9 +110,8 @@ class SnapshotSource:
         self._learn_from(hosted, request)
         if request.damaged or (request.file and not request.pieces) or not self._can_supply(hosted, request):
             return _Reply(state=_Reply.NONE).SerializeToString()
-        if self._sends_file(hosted, request):
-            reply = await self._answer_with_file(hosted, request)
-        elif (reply := await self._answer(hosted, request)).state == _Reply.PREPARING:
+        reply = await self._answer(hosted, request)
+        if reply.state == _Reply.PREPARING:
             await self._keeper.wait_for(hosted, PREPARE_SECONDS)
             if not (self._keeper.is_wanted(hosted) or hosted.dropped) and self._newest(hosted, request) is not None:
                 reply = await self._answer(hosted, request)
@@ -133,9 +133,8 @@ class SnapshotSource:
         if request.commit:
             now = self._clock.boottime()
             hosted.perform(replica.snapshots.peer_committed(request.commit, request.commit_epoch, request.epoch, now))
-        if request.file:
-            self._files.learn_from(hosted, request)
-        elif request.damaged:
+        self._files.learn_from(hosted, request)
+        if request.damaged and not request.file:
             self._close(hosted.partition_id)
             newest = self._folder.newest(hosted.partition_id, replica.replica)
             if newest and newest not in self._suspects and encode_manifest(newest.manifest) == request.manifest:
@@ -159,12 +158,12 @@ class SnapshotSource:
             return hosted.allows(StorePurpose.INTACT_SNAPSHOT) and request.position <= hosted.store.applied().position
         return not hosted.needs_snapshot  # two such replicas must not wait for each other
 
-    def _sends_file(self, hosted: HostedReplica, request: replication_pb2.SnapshotRequest) -> bool:
-        """Return whether the store's file is to be sent. A snapshot that the peer has begun to fetch goes on."""
+    async def _answer(self, hosted: HostedReplica, request: replication_pb2.SnapshotRequest) -> _Reply:
+        """Return the next part of the store's file or of a snapshot. A snapshot that the peer has begun goes on."""
         sending = self._sending.get(request.partition)
-        return (sending is None or sending.manifest != request.manifest) and self._files.sends_file(hosted, request)
-
-    async def _answer_with_file(self, hosted: HostedReplica, request: replication_pb2.SnapshotRequest) -> _Reply:
+        has_begun = sending is not None and sending.manifest == request.manifest
+        if has_begun or not self._files.sends_file(hosted, request):
+            return await self._answer_with_snapshot(hosted, request)
         if self._is_paced(request):
             return _Reply(state=_Reply.PACED)
         if (reply := await self._files.answer(hosted, request)).state == _Reply.PREPARING:
@@ -174,7 +173,7 @@ class SnapshotSource:
     def _is_paced(self, request: replication_pb2.SnapshotRequest) -> bool:
         return self._clock.boottime() < self._paced_until.get(request.from_node, -inf)
 
-    async def _answer(self, hosted: HostedReplica, request: replication_pb2.SnapshotRequest) -> _Reply:
+    async def _answer_with_snapshot(self, hosted: HostedReplica, request: replication_pb2.SnapshotRequest) -> _Reply:
         """Return the next chunk, opening a transfer if needed. Ask for a new snapshot if none is usable."""
         sending = self._sending.get(request.partition)
         if sending is None or sending.manifest != request.manifest:
@@ -248,7 +247,7 @@ class SnapshotSource:
         sending = _Sending(reader, encode_manifest(newest.manifest), self._time.now())
         if (before := self._sending.get(hosted.partition_id)) is not None and before.manifest == sending.manifest:
             sending.read_errors = before.read_errors
-        pins = hosted.partition_id in self._trimmer.sending or not _has_logged(hosted, node, newest.position)
+        pins = hosted.partition_id in self._trimmer.sending or not has_logged(hosted, node, newest.position)
         self._close_reader(hosted.partition_id)
         self._sending[hosted.partition_id] = sending
         if pins:
@@ -277,9 +276,3 @@ def _reach_position(hosted: HostedReplica, position: int) -> None:
     is_being_sealed = hosted.splitting.held is not None
     if hosted.serving and not is_being_sealed and position == hosted.proposals.next_position:
         hosted.propose(encode_read({}))
-
-
-def _has_logged(hosted: HostedReplica, node: int, position: int) -> bool:
-    """Whether that node's replica follows the log beyond this position, as a damaged or locked one does."""
-    peer = replica_on(hosted, node) if hosted.serving else None
-    return peer is not None and (hosted.replica.match_of(peer) or 0) >= position

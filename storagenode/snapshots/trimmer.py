@@ -68,9 +68,9 @@ class LogTrimmer:
 
     def unpin_for_file(self, partition: int, node: int) -> None:
         """Stop keeping entries for a file's transfer, which has ended."""
-        del self._files[partition][node]
-        if not self._files[partition]:
-            del self._files[partition]
+        self._files.get(partition, {}).pop(node, None)
+        if not self._files.get(partition):
+            self._files.pop(partition, None)
 
     def _sent(self, partition: int) -> SentSnapshot | None:
         """Return the oldest state of the partition that is being sent in either form, with all receivers."""

@@ -26,6 +26,7 @@ from typing import Final, NamedTuple
 
 from trizone.storagenode.log.node_log import NodeLog
 from trizone.storagenode.replicas.hosted import HostedReplica
+from trizone.storagenode.replicas.peers import replica_on
 
 KEEP_FOR_ALL: Final = 1 / 2
 """Up to this share of the log's bound (`log_bytes_max`), entries are kept for every follower that lacks them."""
@@ -162,3 +163,9 @@ def pinning(replicas: list[HostedReplica], log: NodeLog) -> list[HostedReplica]:
         if segment is not None and segment < log.current_segment and hosted.partition.applied.position > covered:
             by_segment.setdefault(segment, []).append(hosted)
     return by_segment[min(by_segment)] if by_segment else []
+
+
+def has_logged(hosted: HostedReplica, node: int, position: int) -> bool:
+    """Whether that node's replica follows the log beyond this position, as a damaged or locked one does."""
+    peer = replica_on(hosted, node) if hosted.serving else None
+    return peer is not None and (hosted.replica.match_of(peer) or 0) >= position

@@ -96,21 +96,28 @@ class FileCheck:
     """
 
     def __init__(self, size: int) -> None:
-        self._left = size
+        self.taken_bytes = 0
+        self._size = size
         self._check: StructureCheck | None = None
 
     def take(self, piece: bytes) -> bytes:
         """Check the next piece, which `is_piece` has accepted, and return its part of the file."""
-        pages = _decode_piece(piece, min(self._left, CHUNK_BYTES))
+        pages = _decode_piece(piece, min(self._size - self.taken_bytes, CHUNK_BYTES))
         with as_broken():
             if self._check is None:
                 state = newest_state(lambda offset, size: pages[offset : offset + size])
-                if state.pages * state.page_bytes != self._left:
+                if state.pages * state.page_bytes != self._size:
                     raise PageFault("the file does not have the size that its meta page records")
                 self._check = StructureCheck(state)
             self._check.take(pages)
-        self._left -= len(pages)
+        self.taken_bytes += len(pages)
         return pages
+
+    def branches(self, start: int, end: int) -> list[int]:
+        """Return the offsets of the branch pages in a part of the file that was taken."""
+        assert self._check is not None
+        size = self._check.state.page_bytes
+        return [offset for offset in range(start, end, size) if self._check.is_branch(offset // size)]
 
     def read_free_list(self, read: Read) -> FreeList:
         """Return the free list of the whole file, which `read` reads."""

@@ -11,7 +11,7 @@ from __future__ import annotations
 
 import contextlib
 import threading
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from functools import partial
 from typing import Final
 
@@ -80,6 +80,22 @@ class LmdbRestoration:
             if offset + len(data) - self._synced >= sync_bytes:
                 self._file.sync()
                 self._synced = offset + len(data)
+
+    def write_back(self, size: int) -> None:
+        """Send the last `size` bytes of a paged copy to the disk."""
+        with self._building:
+            if self._file is not None:
+                self._file.write_back(self._size - size, self._size)
+
+    def keep_cached(self, offsets: Sequence[int]) -> None:
+        """Have the pages at these offsets outlast the others in memory.
+
+        Linux protects a page that is read twice, if another one is read in between.
+        """
+        with self._building:
+            for offset in 2 * [*offsets, 0] if offsets else ():
+                if self._file is not None:
+                    self._file.read_at(offset, 1)
 
     def _load(self, rows: list[Row]) -> None:
         """Append rows to the new environment, which fills each page."""

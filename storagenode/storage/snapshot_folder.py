@@ -109,6 +109,11 @@ class SnapshotWriter:
         self._checksums.append(crc32(chunk))
         self._size += len(chunk)
 
+    def write_back(self, size: int) -> None:
+        """Send the last `size` bytes to the disk without a sync, and out of the page cache. Raises OSError."""
+        self._file.write_back(self._size - size, self._size)
+        self._file.uncache(self._size - size, self._size)
+
     def read_at(self, offset: int, size: int) -> bytes:
         """Return a part of what is written. Raises OSError."""
         return self._file.read_at(offset, size)

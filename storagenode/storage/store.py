@@ -11,7 +11,7 @@ power cut. An *operation id* identifies a write across retries. An *envelope* is
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Callable, Generator
+from collections.abc import Callable, Generator, Sequence
 from typing import Final, NamedTuple, Protocol
 
 from trizone.storagenode.core.store_errors import ReadInterrupted, StoreBroken, StoreError, StoreFull
@@ -232,6 +232,14 @@ class Restoration(Protocol):
 
         That function syncs once `sync_bytes` are unsynced. Another thread may decode further bytes while it runs.
         """
+        ...
+
+    def write_back(self, size: int) -> None:
+        """Send the last `size` bytes of a paged copy to the disk, once they are written. Raises OSError."""
+        ...
+
+    def keep_cached(self, offsets: Sequence[int]) -> None:
+        """Have the written pages of a paged copy at these offsets outlast the others in memory. Raises OSError."""
         ...
 
     def open(self) -> Store:

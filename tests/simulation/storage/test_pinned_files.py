@@ -8,9 +8,11 @@ from unittest.mock import patch
 
 import pytest
 
+from tests.simulation.encryption.stories import KEY
 from tests.simulation.harness.file_rebuilds import ITEMS, run_rebuild
 from tests.simulation.harness.replicas import installed, leader, replica
 from tests.simulation.harness.snapshot_cluster import TABLE
+from tests.simulation.splits.steps import active, order, replicas
 from tests.support.damage.pages import Pages, damaged, put_back
 from tests.support.simulated.machine import CutShort
 from tests.support.tiers import tiered
@@ -18,8 +20,9 @@ from tests.support.waiting import until
 from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.features import Feature
 from trizone.cluster.wire.replication_pb2 import SnapshotRequest
-from trizone.storagenode.snapshots import pin_growth
+from trizone.storagenode.snapshots import downloads, pin_growth
 from trizone.storagenode.snapshots.source import IDLE_SECONDS, SnapshotSource
+from trizone.storagenode.snapshots.walking import require_whole
 from trizone.storagenode.storage.layout import ITEM
 
 pytestmark = pytest.mark.extended
@@ -342,3 +345,83 @@ def test_a_dropped_table_ends_the_transfer_on_both_nodes():
         assert not member.disk.list("data/snapshots")
 
     run_rebuild(story, snapshot_bytes_per_second=128 << 10)
+
+
+@pytest.mark.rotating
+@pytest.mark.parametrize(
+    ("keyless", "offers"),
+    [("nobody", ["file"]), ("source", ["file"]), ("target", ["snapshot"]), ("target later", ["file", "snapshot"])],
+)
+def test_an_encrypted_file_goes_only_to_a_peer_that_can_verify_its_rows(keyless, offers):
+    def take_keys(world, name):
+        def forget():
+            world.node(name).node.keys.ring.forget(hosted.store.keys.record.keys)
+            hosted.store.keys.refresh()
+            hosted.lock_if_keyless()
+
+        hosted = replica(world, name)
+        world.cluster.keys.cut_off.add(name)
+        world.node(name).process.call(forget)
+
+    async def story(rebuild, world):
+        world.cluster.keys.configured = True
+        await world.start()
+        encryption = {"Enabled": True, "SSEType": "KMS", "KMSMasterKeyId": KEY}
+        assert not (await world.client.call("UpdateTable", {"TableName": TABLE, "SSESpecification": encryption})).error
+        assert await until(lambda: all(replica(world, each.name).store.encrypted for each in world.cluster.nodes), 30)
+        await rebuild.prepare(world)
+        if keyless == "target":
+            world.cluster.keys.cut_off.add(rebuild.target)
+        await rebuild.begin(pieces=keyless != "target")
+        if keyless in ("source", "target later"):
+            take_keys(world, rebuild.source if keyless == "source" else rebuild.target)
+        assert await until(lambda: world.hosted(rebuild.target) and installed(world, rebuild.target), 120)
+        world.cluster.keys.mend()
+        await rebuild.finish()
+        assert rebuild.offers == offers
+        assert replica(world, rebuild.target).store.encrypted
+
+    run_rebuild(story)
+
+
+@pytest.mark.rotating
+def test_a_split_during_the_transfer_leaves_three_equal_replicas_of_each_child():
+    async def story(rebuild, world):
+        await rebuild.prepare(world)
+        await rebuild.begin(pieces=1)
+        (parent,) = active(world)
+        await order(world, parent)
+        assert await until(lambda: len(active(world)) == 2 and not replicas(world, parent), 200)
+        await world.settle(120)
+        world.check()
+        await world.check_items()
+        assert [len(replicas(world, child)) for child in active(world)] == [3, 3]
+        assert not any(member.node.upkeep.repairs.repaired for member in world.cluster.nodes)
+
+    run_rebuild(story, **SLOW)
+
+
+@pytest.mark.rotating
+def test_the_log_stays_while_the_receiver_verifies_but_the_pin_does_not():
+    async def slowly(*arguments):
+        verifying.set()
+        await asyncio.sleep(2 * IDLE_SECONDS)
+        await require_whole(*arguments)
+
+    async def story(rebuild, world):
+        await rebuild.prepare(world)
+        await rebuild.begin()
+        await verifying.wait()
+        position = rebuild.sender.store.applied().position
+        await asyncio.sleep(1.5 * IDLE_SECONDS)
+        assert not rebuild.sender.unverified_copies
+        await world.write(100)
+        rebuild.node(rebuild.source).snapshots.keeper.want(rebuild.sender)
+        await world.rest()
+        assert rebuild.sender.replica.first_position <= position + 1
+        await rebuild.finish()
+        assert rebuild.offers == ["file"]
+
+    verifying = asyncio.Event()
+    with patch.object(downloads, "require_whole", slowly):
+        run_rebuild(story)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import errno
+from functools import partial
 from itertools import pairwise
 from random import Random
 from types import SimpleNamespace
@@ -11,12 +12,14 @@ from types import SimpleNamespace
 import orjson
 import pytest
 
+from tests.simulation.harness import snapshot_cluster
 from tests.simulation.harness.replicas import MANY, follower, installed, leader, replica
-from tests.simulation.harness.snapshot_cluster import SMALL, SnapshotCluster, run
+from tests.simulation.harness.snapshot_cluster import SMALL, SnapshotCluster
 from tests.support.tiers import tiered
 from tests.support.waiting import until
 from trizone.api.http.messages import HttpRequest, HttpResponse
 from trizone.cluster.runtime.ballast import PIECES
+from trizone.cluster.settings import DEFAULT_LARGE_STORE_BYTES
 from trizone.cluster.wire.replication_pb2 import SnapshotReply
 from trizone.storagenode.replicas.health import Damage
 from trizone.storagenode.snapshots.installer import Installer
@@ -28,6 +31,8 @@ from trizone.storagenode.storage.snapshot_folder import SnapshotCorrupt
 pytestmark = pytest.mark.extended
 
 KEPT_SECONDS = 4.0
+run = partial(snapshot_cluster.run, large_store_bytes=DEFAULT_LARGE_STORE_BYTES)
+"""Large stores would send their files instead, as in `test_pinned_files.py`."""
 
 
 def log_size(made: SnapshotCluster, name: str) -> int:

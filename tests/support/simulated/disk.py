@@ -78,6 +78,9 @@ class SimulatedFile:
         self._disk.check("read", self._path)
         return bytes(self._inode.data[offset : offset + length])
 
+    def uncache(self, _start: int, _end: int) -> None:
+        """There is no page cache."""
+
     def write_back(self, _start: int, _end: int) -> None:
         """Nothing becomes durable."""
         note_disk_wait("write-back", self._path)

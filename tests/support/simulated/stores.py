@@ -17,6 +17,12 @@ class MemoryRestoration:
         """Return the function that takes the next bytes of the copy."""
         return lambda: self._data.extend(data)
 
+    def write_back(self, _size):
+        """There is no disk."""
+
+    def keep_cached(self, _offsets):
+        """Likewise."""
+
     def open(self) -> MemoryStore:
         """Open the store without installing it."""
         self._store.load(bytes(self._data))

@@ -39,6 +39,10 @@ class File(Protocol):
         """Send these bytes to the disk gradually, without making them durable. Fails as `sync` does."""
         ...
 
+    def uncache(self, start: int, end: int) -> None:
+        """Let these bytes leave the page cache, if they are on the disk."""
+        ...
+
     def size(self) -> int:
         """Length in bytes."""
         ...

@@ -82,6 +82,10 @@ class StructureCheck:
             elif not data.startswith(_BLANK_HEADER, at):
                 kinds[number] = self._take_page(data[at : at + size], number)
 
+    def is_branch(self, number: int) -> bool:
+        """Return whether a page that was taken is a branch."""
+        return number in self._children
+
     def _take_page(self, page: bytes, number: int) -> int:
         """Check a page that is in use, and return its kind."""
         kind = kind_of(page, number, self.state)

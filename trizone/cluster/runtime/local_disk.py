@@ -16,6 +16,7 @@ from trizone.cluster.system.files import (
     replace_without_flush,
     sync_data,
     sync_directory,
+    uncache,
 )
 from trizone.cluster.system.kernel import kernel_boot_id
 from trizone.cluster.system.write_back import write_back
@@ -58,6 +59,10 @@ class LocalFile:
     def write_back(self, start: int, end: int) -> None:
         """Send these bytes to the disk in slices."""
         write_back(self._descriptor, start, end)
+
+    def uncache(self, start: int, end: int) -> None:
+        """Let these bytes leave the page cache, if they are on the disk."""
+        uncache(self._descriptor, start, end)
 
     def size(self) -> int:
         """Length in bytes."""

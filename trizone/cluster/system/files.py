@@ -117,6 +117,12 @@ def cache_single_pages(descriptor: int, start: int, end: int) -> None:
             os.posix_fadvise(descriptor, offset, _ADVICE_BYTES, os.POSIX_FADV_WILLNEED)
 
 
+def uncache(descriptor: int, start: int, end: int) -> None:
+    """Have Linux drop a file's clean pages from `start` to `end`, unless they are mapped."""
+    if hasattr(os, "posix_fadvise") and start < end:
+        os.posix_fadvise(descriptor, start, end - start, os.POSIX_FADV_DONTNEED)
+
+
 def replace_without_flush(source: str, target: str) -> None:
     """Replace one file by another atomically. If the old one cannot be removed, it may remain as `source`.
 

@@ -16,6 +16,7 @@ from itertools import groupby
 from typing import Final
 
 from trizone.cluster.system.call_filter import allows_mincore
+from trizone.cluster.system.files import uncache
 
 # These calls keep the interpreter's lock. None waits for the disk, and getting the lock back could take milliseconds.
 _libc: Final = ctypes.PyDLL(None, use_errno=True)
@@ -105,8 +106,7 @@ class CachedFile(ABC):
         data = os.pread(self._descriptor, size, offset)
         for _, run in groupby(enumerate(absent), lambda each: each[1] - each[0]):
             first, *others = (number for _, number in run)
-            length = (1 + len(others)) * page_bytes
-            os.posix_fadvise(self._descriptor, first * page_bytes, length, os.POSIX_FADV_DONTNEED)
+            uncache(self._descriptor, first * page_bytes, (first + 1 + len(others)) * page_bytes)
         return data
 
     @abstractmethod
