@@ -145,7 +145,8 @@ class _Pass:
         self._leaves.add(number, 1, state)
         self._extend(high)
         self._leaves_bytes += LEAF_BYTES + len(high)
-        is_dense = len(self._checked) >= DENSE_LEAVES and self._leaves.density >= DENSE_SHARE
+        # Scattered leaves become dense too once most are planned, and another pass would read the whole file again.
+        is_dense = DENSE_LEAVES <= len(self._checked) <= state.rows.leaves // 2 and self._leaves.density >= DENSE_SHARE
         self.is_planned = high == ALL[1] or is_dense or self._leaves_bytes > MEMORY_BYTES_MAX
 
     def leave_rest(self) -> None:

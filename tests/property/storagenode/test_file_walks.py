@@ -1,6 +1,7 @@
 """A walk in the order of the file finds what one by key does, whatever is written meanwhile, and in few reads."""
 
 import os
+import struct
 from collections import Counter
 from contextlib import closing
 from random import Random
@@ -21,6 +22,7 @@ from trizone.storagenode.storage.row_sums import ALL, sum_of
 from trizone.storagenode.storage.store import Applied, WriteBatch
 
 KEYS = sorted(Random(number).randbytes(8) + b"k" * 120 for number in range(600))
+ITEMS = [layout.ITEM + key for key in KEYS]
 
 
 def write(store, random, keys, *, deletes=0.0, sizes=(30, 300, 900, 5000)):
@@ -121,6 +123,25 @@ def test_damage_is_found_beside_writes_and_in_any_pass(store, tmp_path, monkeypa
 
     with pytest.raises(DAMAGE):
         require_intact(walk_among(store, 200, write_new_item)[0], store)
+
+
+def test_a_leaf_that_ends_with_a_copy_of_its_neighbours_row_is_found(tmp_path):
+    """A split leaves such rows in the gap of a page, where a count that is too high reveals them."""
+    with closing(LmdbStore(str(tmp_path), 1, 1)) as store:
+        write(store, Random(4), KEYS, sizes=(300,))
+        write(store, Random(4), KEYS, sizes=(30,))  # makes room in each leaf
+    pages = Pages((tmp_path / "data.mdb").read_bytes())
+    first = next(at for at in range(300, 400) if pages.rows[ITEMS[at]][0] != pages.rows[ITEMS[at - 1]][0])
+    leaf, node, data = pages.rows[ITEMS[first - 1]][0], pages.rows[ITEMS[first]][1] - 8, bytearray(pages.data)
+    lower, upper = struct.unpack_from("=HH", data, leaf + 20)
+    size = 8 + len(ITEMS[first]) + 1 + codec.HEADER_SIZE + 30
+    assert upper - size >= lower + 2
+    data[leaf + 24 + upper - size : leaf + 24 + upper] = data[node : node + size]
+    struct.pack_into("=H", data, leaf + 24 + lower, upper - size)
+    struct.pack_into("=HH", data, leaf + 20, lower + 2, upper - size)
+    put_back(tmp_path / "data.mdb", data)
+    with closing(LmdbStore(str(tmp_path), 1, 1)) as store, pytest.raises(StoreBroken, match="out of order"):
+        verified(store)
 
 
 def test_a_tally_that_counts_another_groups_row_is_found(store):
