@@ -90,6 +90,7 @@ def reachable_rows(reading: Transaction, low: bytes, high: bytes | None) -> Gene
         if key <= last or key < low or find(key) is None:
             raise StoreBroken(_DISORDER)
         if high is not None and key >= high:
+            _neighbours(reading, high)  # this row may be a leftover at the end of a page whose count is too high
             return
         last = key
         yield key, value
