@@ -95,6 +95,7 @@ class FileDownload(Download):
 
     _check: FileCheck | None = None
     _restoration: Restoration | None = None
+    _staged: Staged | None = None
     _writing: asyncio.Task[Exception | None] | None = None
     """Stores the last reply while the next one is on its way."""
 
@@ -143,13 +144,14 @@ class FileDownload(Download):
         return await super().finish()
 
     async def build(self, snapshot: Snapshot) -> Staged:  # noqa: ARG002
-        """Open the new store, and verify its rows. Raises StoreLocked without the encryption keys."""
-        restoration, self._restoration = self._restoration, None
-        assert restoration is not None
-        with discarding_on_error(restoration):
-            store = await self._copier.open_restored(self._hosted, restoration)
-            await require_whole(store, self._parts.executor, self._hosted.pages, _no_pause)
-            return Staged(restoration, store)
+        """Return the new store. The first call opens and verifies it, and raises StoreLocked without its keys."""
+        assert self._restoration is not None
+        if self._staged is None:
+            with discarding_on_error(self._restoration):
+                store = await self._copier.open_restored(self._hosted, self._restoration)
+                await require_whole(store, self._parts.executor, self._hosted.pages, _no_pause)
+            self._staged = Staged(self._restoration, store)
+        return self._staged
 
     async def discard(self) -> None:
         """Delete what is unfinished or left over. It may be repeated."""

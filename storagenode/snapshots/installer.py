@@ -516,6 +516,8 @@ class Installer:
         build, is_wanted = partial(self._build_store, hosted, snapshot), partial(_is_wanted, hosted, snapshot)
         replacement = Replacement(Cause.PEER, build, is_wanted, manifest=snapshot.manifest, on_resumed=count)
         try:
+            if (download := self._running[hosted.partition_id].download) is not None and download.file:
+                await build()  # its store is written already, so the verification need not wait for the node's lock
             is_installed = await self._replacer.replace(hosted, replacement)
         except (SnapshotCorrupt, RowsDamaged, OSError):
             await self._executor.run(partial(self._folder.remove, snapshot))

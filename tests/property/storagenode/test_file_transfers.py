@@ -18,6 +18,8 @@ from trizone.cluster.runtime.local_disk import LocalFile
 from trizone.cluster.system.page_cache import cached_file_class
 from trizone.dynamo import codec
 from trizone.storagenode.core.store_errors import ReadInterrupted
+from trizone.storagenode.storage.integrity import file_walk
+from trizone.storagenode.storage.integrity.verification import Verification
 from trizone.storagenode.storage.lmdb_store import LmdbStore
 from trizone.storagenode.storage.row_sums import ALL
 from trizone.storagenode.storage.store import Applied, WriteBatch
@@ -185,3 +187,16 @@ def test_the_check_of_a_closed_store_reads_in_large_pieces(tmp_path, monkeypatch
     monkeypatch.setattr(LocalFile, "read_at", lambda *given: (reads.append(given[1]), read_at(*given))[1])
     assert structural_damage(str(tmp_path)) == ""
     assert len(reads) < size // READ_BYTES + 12
+
+
+def test_the_rows_of_a_scattered_file_without_free_pages_are_verified_in_one_pass(tmp_path, monkeypatch):
+    monkeypatch.setattr(file_walk, "DENSE_LEAVES", 64)
+    random, read_bytes, pread = Random(1), [], os.pread
+    with closing(LmdbStore(str(tmp_path), 1, 1)) as store:
+        for _ in range(150):
+            write(store, {random.randbytes(8): random.randbytes(900) for _ in range(20)})
+        monkeypatch.setattr(os, "pread", lambda *given: (read_bytes.append(given[1]), pread(*given))[1])
+        verification = Verification(store)
+        while not verification.step():
+            pass
+        assert sum(read_bytes) < 1.3 * store.space().file
