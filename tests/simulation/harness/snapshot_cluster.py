@@ -17,6 +17,7 @@ from tests.simulation.harness.shape import Shape
 from tests.simulation.harness.stores import has_large_stores
 from tests.support.simulated.virtual_loop import run_virtual
 from tests.support.waiting import until
+from trizone.cluster.settings import DEFAULT_LARGE_STORE_BYTES
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.snapshots.compactor import COMPACT_INTERVAL_S
 from trizone.storagenode.snapshots.keeper import CHECK_INTERVAL_S, IDLE_CHECKS, REST_S
@@ -30,6 +31,8 @@ SMALL = {
     "snapshot_log_bytes": 64 << 10,
     "snapshot_bytes_per_second": 4 << 20,
 }
+SMALL_STORES = {"large_store_bytes": DEFAULT_LARGE_STORE_BYTES}
+"""For stories about the transfer of snapshots. Large stores send their files instead."""
 ROOMY = {"log_bytes_max": 64 << 20}
 AT_REST_S = REST_S + COMPACT_INTERVAL_S + 11
 PADDING = 2000

@@ -7,7 +7,7 @@ import pytest
 
 from tests.simulation.checkers.replicas import describe
 from tests.simulation.harness.replicas import follower, installed, leader
-from tests.simulation.harness.snapshot_cluster import TABLE, run
+from tests.simulation.harness.snapshot_cluster import SMALL_STORES, TABLE, run
 from tests.simulation.recovery.survivors import SETTINGS, Scene, Survivors, flip_row
 from tests.support.tiers import tiered
 from tests.support.waiting import until
@@ -60,7 +60,7 @@ def test_a_write_during_the_copy_does_not_hide_its_damage(write, member_name):
             assert not await take(member)
         assert member.disk.list("data/snapshots") == good
 
-    run(5, story)
+    run(5, story, **SMALL_STORES)
 
 
 async def with_trimmed_leader(world):
@@ -92,7 +92,7 @@ def test_an_idle_leader_replaces_a_snapshot_that_its_follower_rejects(flaw):
         await world.settle()
         world.check()
 
-    run(5, story)
+    run(5, story, **SMALL_STORES)
 
 
 @pytest.mark.rotating_repeats
@@ -110,7 +110,7 @@ def test_a_store_whose_own_row_is_damaged_is_repaired_instead_of_copied(name):
         await world.settle()
         await world.check_items()
 
-    run(5, story)
+    run(5, story, **SMALL_STORES)
 
 
 @pytest.mark.rotating
@@ -124,7 +124,7 @@ def test_a_source_keeps_an_intact_snapshot_that_its_follower_rejects():
         assert await until(lambda: installed(world, other.name), 30, 0.5)
         assert source.node.snapshots.copier.taken == taken
 
-    run(5, story)
+    run(5, story, **SMALL_STORES)
 
 
 @pytest.mark.parametrize("store", tiered(["lost"], slow=["known, lost"]))
@@ -137,7 +137,7 @@ def test_a_source_replaces_it_without_a_leader_too(store):
         await scene.check_recovery()
         assert scene.y.node.snapshots.copier.taken == 2
 
-    run(5, story, **SETTINGS)
+    run(5, story, **SETTINGS, **SMALL_STORES)
 
 
 def test_a_store_that_is_discarded_after_a_failed_sync_is_not_called_damaged():
@@ -158,4 +158,4 @@ def test_a_store_that_is_discarded_after_a_failed_sync_is_not_called_damaged():
         await world.settle()
         world.check()
 
-    run(5, story)
+    run(5, story, **SMALL_STORES)

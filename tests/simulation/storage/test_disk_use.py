@@ -5,7 +5,7 @@ import asyncio
 import pytest
 
 from tests.simulation.harness.replicas import follower, installed, leader, newest, replace_disk, replica
-from tests.simulation.harness.snapshot_cluster import AT_REST_S, PADDING, ROOMY, SMALL, TABLE, run
+from tests.simulation.harness.snapshot_cluster import AT_REST_S, PADDING, ROOMY, SMALL, SMALL_STORES, TABLE, run
 from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.features import Feature
 
@@ -121,7 +121,7 @@ def test_an_empty_replica_of_a_large_store_begins_with_a_snapshot_although_the_l
         assert installed(made, name) == can_take_one
         made.check()
 
-    run(1, story, snapshot_log_bytes=64 << 20, log_keep_seconds=90.0, **ROOMY)
+    run(1, story, snapshot_log_bytes=64 << 20, log_keep_seconds=90.0, **ROOMY, **SMALL_STORES)
 
 
 @pytest.mark.rotating
