@@ -27,6 +27,7 @@ from trizone.dynamo import codec
 from trizone.dynamo.codec import CorruptItem
 from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.checkpoints.keeping import Checkpoints
+from trizone.storagenode.storage.deflated_rows import inflate_item
 from trizone.storagenode.storage.encrypted_rows import ItemPage, ReplicaKeys
 from trizone.storagenode.storage.formats import read_format
 from trizone.storagenode.storage.integrity import tallies
@@ -140,9 +141,12 @@ class LmdbStore:
 
     def get(self, key: bytes) -> bytes | None:
         """Return an item's stored bytes by its row key, or None."""
-        if self.encrypted or self._is_deflated:
+        if self.encrypted:
             form, key = self._form(), layout.ITEM + key
             return form.plain(key, self._environment.get(key, form.verify))
+        if self._is_deflated:
+            stored = self._environment.get(layout.ITEM + key, self._verify)
+            return stored and inflate_item(stored)
         return self._environment.get(layout.ITEM + key, verify_row)
 
     def collection_size(self, hash_: bytes) -> int:
