@@ -2,7 +2,8 @@
 
 `source.py` passes each request here first, and sends a snapshot instead if there is no answer. A transfer writes
 nothing to this node's disk, but the file grows while it is pinned (`pin_growth.py`). Each peer has a pin of its own,
-which ends when it has all pieces. The log after the pinned position stays until the peer stops asking.
+which ends when it has all pieces. The log after the pinned position stays until the peer stops asking, or until it
+is nearly full once the peer has them all.
 
 Nothing is verified before it is sent, because the peer verifies everything. If that reports damage, the replica checks
 itself, since the peer's own disk may be at fault.
@@ -115,13 +116,14 @@ class FileSender:
                 self._suspects.add(hosted)
                 self._parts.tasks.essential(self._recheck(hosted))
         elif (transfer := self._named(request)) is not None:
-            transfer.asked_at, transfer.has_begun = self._time.now(), True
+            if not (transfer.pin.is_released and self._trimmer.is_urgent()):  # a stuck peer must not fill the log
+                transfer.asked_at, transfer.has_begun = self._time.now(), True
             if request.chunk >= transfer.pin.file.pieces:
                 transfer.pin.release()
                 transfer.pieces = {}
 
-    def sends_file(self, hosted: HostedReplica, request: _Request) -> bool:
-        """Return whether `answer` serves this request. Otherwise a snapshot does."""
+    def sends_file(self, hosted: HostedReplica, request: _Request, *, has_snapshot: bool) -> bool:
+        """Return whether `answer` serves this request. Otherwise a snapshot does, which may have to be taken first."""
         is_understood = request.pieces and self._parts.topology().enabled(Feature.PINNED_FILES)
         if not (is_understood and hosted.store.is_large and hosted.allows(StorePurpose.INTACT_SNAPSHOT)):
             return False
@@ -130,6 +132,8 @@ class FileSender:
         now, partition = self._time.now(), hosted.partition_id
         if has_failed := now - self._failed_at.get(partition, -inf) < FALLBACK_S:
             self._failed_at[partition] = now
+            if has_snapshot:
+                return False
         # A mostly empty file is about to be compacted, which takes a snapshot anyway.
         return not ((has_failed or is_wasteful(hosted.store)) and self._parts.space.request(hosted.store.space().live))
 
@@ -192,12 +196,16 @@ class FileSender:
         with self._failing(hosted):
             if hosted.allows(StorePurpose.INTACT_SNAPSHOT):
                 assert isinstance(hosted.store, LmdbStore), "no other store is large"
-                growth = PinGrowth(hosted, parts.clock, parts.space.free - parts.settings.disk_reserve_bytes)
+                growth = PinGrowth(hosted, parts.clock, self._spare_bytes())
                 pin = _Pin(hosted, hosted.store.pin(), growth)
                 hosted.unverified_copies.add(pin)
                 parts.tasks.essential(self._watch(pin))
                 return pin
         return None
+
+    def _spare_bytes(self) -> int:
+        space = self._parts.space
+        return 0 if space.short else max(0, space.free - self._parts.settings.disk_reserve_bytes)
 
     async def _watch(self, pin: _Pin) -> None:
         """End a pin, and its transfer, if the file outgrows its limit or the store is damaged or replaced."""
@@ -206,7 +214,7 @@ class FileSender:
             while not pin.is_released:
                 if pin.file.closed or not hosted.allows(StorePurpose.INTACT_SNAPSHOT):
                     raise ReadInterrupted("its store has changed")
-                if not pin.growth.check(is_short_of_space=self._parts.space.short):
+                if not pin.growth.check(self._spare_bytes()):
                     raise ReadInterrupted("it has grown too much")
                 await asyncio.sleep(WATCH_INTERVAL_S)
             return

@@ -107,6 +107,8 @@ class _Fetch:
     file_position: int = 0
     pieces: int = 1
     """How many pieces of a file to ask for, which follows the speed of the link. With 0, only a snapshot will do."""
+    refuses_file: bool = False
+    """Whether this attempt has found no room for a file. A snapshot needs less."""
     download: Download | None = None
     reserved_bytes: int = 0
     is_superseded: bool = False
@@ -204,7 +206,7 @@ class Installer:
     async def _attempt(self, hosted: HostedReplica, fetch: _Fetch) -> bool:
         """Fetch and install once in a slot, and set the outcome. Return whether a local failure calls for a pause."""
         partition, space = hosted.partition_id, self._copier.space
-        fetch.outcome = FetchOutcome.ENDED
+        fetch.outcome, fetch.refuses_file = FetchOutcome.ENDED, False
         self._queued += 1
         async with self._slots:
             self._queued -= 1
@@ -371,7 +373,8 @@ class Installer:
         # `commit` lets a source without a leader apply its log that far.
         # A source may lack later entries, or have others in their place, so this names no more than is needed.
         commit = min(position, max(hosted.replica.commit, self._log.snapshot_position(hosted.partition_id)))
-        pieces = 0 if hosted.store.keys.missing else fetch.pieces  # nobody else verifies the rows of a file
+        # Nobody else verifies the rows of a file.
+        pieces = 0 if hosted.store.keys.missing or fetch.refuses_file else fetch.pieces
         request = _Request(
             position=position,
             manifest=b"" if incoming is None else incoming.encoded,
@@ -414,7 +417,7 @@ class Installer:
         """Start downloading the snapshot or file that the reply offers, and discard the previous download.
 
         Returns None if the offered snapshot is of no use; `_fetch` then asks again at once, with the position that is
-        needed by now. Raises OSError if it does not fit.
+        needed by now. Raises OSError if a snapshot does not fit.
         """
         if (previous := fetch.download) is not None:
             fetch.download, fetch.file_node = None, 0
@@ -422,7 +425,13 @@ class Installer:
         manifest, wanted = decode_manifest(reply.manifest), hosted.replica.wanted_snapshot
         if manifest is None or wanted is None or manifest.position < wanted:
             return None
-        if manifest.partition != hosted.partition_id or not await self._make_room(hosted, fetch, manifest):
+        try:
+            if manifest.partition != hosted.partition_id or not await self._make_room(hosted, fetch, manifest):
+                return None
+        except OSError:
+            if not reply.file:
+                raise
+            fetch.refuses_file = True  # the next request also ends the pin
             return None
         if manifest.encrypted:  # record what kind of data the disk holds before any of it is written
             self._downgrade_guard.set()  # keeps out older releases, which would delete encrypted data as damaged

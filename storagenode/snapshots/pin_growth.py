@@ -32,7 +32,7 @@ class PinGrowth:
         """`spare_bytes` is the disk's free space above its reserve."""
         self._hosted, self._clock = hosted, clock
         self._pinned_bytes = hosted.store.space().file
-        self._limit_bytes = max(0, min(max(self._pinned_bytes, LIMIT_BYTES_MIN), spare_bytes // 2))
+        self._limit_bytes = min(max(self._pinned_bytes, LIMIT_BYTES_MIN), spare_bytes // 2)
         self._sent_share = 0.0
         self._advanced_at = -inf
         self._is_gathering = False
@@ -44,12 +44,15 @@ class PinGrowth:
         """Note that this share of the file is sent."""
         self._sent_share, self._advanced_at = sent_share, self._clock.boottime()
 
-    def check(self, *, is_short_of_space: bool) -> bool:
-        """Measure the file, start or stop gathering, and return whether the pin may stay. Raises StoreError."""
+    def check(self, spare_bytes: int) -> bool:
+        """Measure the file, start or stop gathering, and return whether the pin may stay. Raises StoreError.
+
+        Other pins and the log take space too, so the growth must also stay within the `spare_bytes` that are left.
+        """
         grown = self._hosted.store.space().file - self._pinned_bytes
         self.hurries = grown > (FIRST_SHARE + SENT_SHARE * self._sent_share) * self._limit_bytes
         self._gather(self.hurries and self._clock.boottime() - self._advanced_at < STALLED_S)
-        return grown <= (0 if is_short_of_space else self._limit_bytes)
+        return grown <= min(self._limit_bytes, spare_bytes)
 
     def close(self) -> None:
         """Let the store commit as often as it likes."""

@@ -162,7 +162,8 @@ class SnapshotSource:
         """Return the next part of the store's file or of a snapshot. A snapshot that the peer has begun goes on."""
         sending = self._sending.get(request.partition)
         has_begun = sending is not None and sending.manifest == request.manifest
-        if has_begun or not self._files.sends_file(hosted, request):
+        has_snapshot = self._newest(hosted, request) is not None
+        if has_begun or not self._files.sends_file(hosted, request, has_snapshot=has_snapshot):
             return await self._answer_with_snapshot(hosted, request)
         if self._is_paced(request):
             return _Reply(state=_Reply.PACED)

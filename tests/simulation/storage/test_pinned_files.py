@@ -11,7 +11,7 @@ import pytest
 from tests.simulation.encryption.stories import KEY
 from tests.simulation.harness.file_rebuilds import ITEMS, run_rebuild
 from tests.simulation.harness.replicas import installed, leader, replica
-from tests.simulation.harness.snapshot_cluster import TABLE
+from tests.simulation.harness.snapshot_cluster import SMALL, TABLE
 from tests.simulation.splits.steps import active, order, replicas
 from tests.support.damage.pages import Pages, damaged, put_back
 from tests.support.simulated.machine import CutShort
@@ -218,6 +218,86 @@ def test_a_sender_needs_no_space():
         assert rebuild.offers == ["file"]
 
     run_rebuild(story, expected_errors=("is short of space",))
+
+
+@pytest.mark.rotating
+def test_a_pin_leaves_space_that_has_become_scarce_since_it_began():
+    """Other pins and the log take from the same disk."""
+
+    async def story(rebuild, world):
+        await rebuild.prepare(world)
+        await rebuild.begin(pieces=1)
+        world.cluster.network.cut(rebuild.source, rebuild.target)
+        store, space = rebuild.sender.store, rebuild.node(rebuild.source).space
+        end = RESERVE + (2 << 20) + store.space().file
+        with patch.object(world.node(rebuild.source).disk, "free", lambda _: end - store.space().file):
+            await write_and_read(rebuild, world, lambda: not rebuild.sender.unverified_copies, 10)
+            await asyncio.sleep(2)
+            assert not space.short
+        world.cluster.network.mend()
+        await rebuild.finish()
+
+    run_rebuild(story, disk_reserve_bytes=RESERVE, **SLOW)
+
+
+@pytest.mark.rotating
+def test_a_sender_without_room_for_a_new_snapshot_falls_back_to_the_one_that_it_has():
+    async def story(rebuild, world):
+        await rebuild.prepare(world)
+        store = rebuild.sender.store
+        with patch.object(world.node(rebuild.source).disk, "free", lambda _: store.space().live // 2):
+            await asyncio.sleep(2)
+            await rebuild.begin(pieces=1)
+            (pin,) = rebuild.sender.unverified_copies
+            await write_and_read(rebuild, world, lambda: pin.is_released, 20)
+            await rebuild.finish()
+        assert rebuild.offers == ["file", "snapshot"]
+
+    run_rebuild(story, disk_reserve_bytes=64 << 10, **SLOW)
+
+
+@pytest.mark.rotating
+def test_a_receiver_without_room_for_the_file_takes_a_snapshot():
+    async def story(rebuild, world):
+        await rebuild.prepare(world)
+        free = 2 * rebuild.sender.store.space().file - 1
+        with patch.object(world.node(rebuild.target).disk, "free", lambda _: free):
+            await rebuild.begin()
+            await rebuild.finish(30)
+        assert rebuild.offers == ["file", "snapshot"]
+
+    run_rebuild(story, disk_reserve_bytes=64 << 10)
+
+
+async def write_twice_the_logs_bound(world, log):
+    """Fill the log through another table, so that the pinned file does not grow."""
+    await world.write(1)
+    for number in range(200):
+        item = {"id": {"S": "other"}, "data": {"S": Random(number).randbytes(10_000).hex()}}
+        assert log.size < SMALL["log_bytes_max"]
+        assert not (await world.client.call("PutItem", {"TableName": "other", "Item": item})).error
+        await asyncio.sleep(1)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("trouble", ["full disk", "hung verification"])
+def test_a_receiver_that_is_stuck_does_not_fill_the_senders_log(trouble):
+    async def when_mended(*arguments):
+        await mended.wait()
+        await require_whole(*arguments)
+
+    async def story(rebuild, world):
+        await world.start((TABLE, "other"))
+        await rebuild.prepare(world)
+        with patch.object(world.node(rebuild.target).disk, "free", lambda _: 1 << (20 if is_full else 40)):
+            await rebuild.begin(pieces=1)
+            await write_twice_the_logs_bound(world, rebuild.node(rebuild.source).log)
+        mended.set()
+        await rebuild.finish()
+
+    mended, is_full = asyncio.Event(), trouble == "full disk"
+    with patch.object(downloads, "require_whole", when_mended):
+        run_rebuild(story, disk_reserve_bytes=RESERVE, expected_errors=("is short of space",))
 
 
 @pytest.mark.rotating
