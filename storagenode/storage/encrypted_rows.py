@@ -109,6 +109,15 @@ class ReplicaKeys:
         is_older = known is not None and keys.id == known.keys.id and len(keys.data_keys) < len(known.keys.data_keys)
         return (self._find(keys) if is_older else None) or self.require()
 
+    def can_rewrite(self, row: bytes | None) -> bool:
+        """Return whether a copy with this `layout.ENCRYPTION_KEY` row, if any, would open the rows encrypted now.
+
+        The catalog may bring a new data key before the store's next write names it. Raises StoreBroken.
+        """
+        if row is None:
+            return True
+        return self.cipher is not None and self.record is not None and record_in(row).keys == self.record.keys
+
     # --- rows ---
 
     def decrypt(self, key: bytes, value: bytes | None) -> bytes | None:

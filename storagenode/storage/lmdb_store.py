@@ -386,10 +386,10 @@ class LmdbStore:
     def copy(self, *, packed: bool = False) -> LmdbCopy:
         """Start a point-in-time copy. Its read transaction lasts until it is closed, so the file may grow meanwhile.
 
-        The packed copy of a large store has its plain rows deflated, unless their encryption keys are missing.
+        The packed copy of a large store has its plain rows deflated, if they can be encrypted again.
         """
         convert = None
-        if packed and self._deflates() and not (self.encrypted and self.keys.cipher is None):
+        if packed and self._deflates() and self.keys.can_rewrite(self.row(layout.ENCRYPTION_KEY)):
             keys = copy.copy(self.keys) if self.encrypted else None  # a copy that has begun keeps its cipher
             convert = RowForm(keys, inflates=True, deflates=True).deflated_copy
         applied = layout.decode_applied(self.row(layout.APPLIED_KEY))

@@ -8,17 +8,30 @@ from contextlib import ExitStack, closing
 from random import Random
 
 import pytest
+from msgspec.structs import replace
 
 from tests.support.simulated.machine import SeededRandom
-from tests.support.stored_rows import TEXT, damaged_rows, deflated_keys, item, keys, plain_rows, stored_rows
+from tests.support.stored_rows import (
+    KEYS,
+    TABLE,
+    TEXT,
+    damaged_rows,
+    deflated_keys,
+    item,
+    keys,
+    plain_rows,
+    stored_rows,
+)
 from tests.unit.storagenode.storage.stores import make_stores
 from trizone.cluster.encryption.envelope import TableCipher
 from trizone.cluster.key_range import ALL_KEYS
 from trizone.dynamo import codec
 from trizone.dynamo.change import encode_change
+from trizone.dynamo.table import DataKey
 from trizone.storagenode.core.store_errors import DAMAGE
 from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.deflated_rows import PLAIN_BYTES_MAX, deflate, inflate, is_intact_deflated
+from trizone.storagenode.storage.encrypted_rows import ReplicaKeys
 from trizone.storagenode.storage.formats import StoreUnknown
 from trizone.storagenode.storage.large_stores import LargeStores
 from trizone.storagenode.storage.range_copy import RangeCopy, Target
@@ -178,6 +191,20 @@ def test_a_packed_copy_keeps_its_tallies_after_a_rotation_of_keys(node):
     node.deflates, store.keys.cipher = True, TableCipher({1: bytes(32), 2: b"k" * 32}, SeededRandom(2))
     built = node.restored(store)
     assert (deflated_keys(built), plain_rows(built)) == (ITEMS, expected(written))
+
+
+def test_a_packed_copy_opens_with_the_keys_that_it_names_although_the_catalog_has_newer_ones(node):
+    def cipher_of(known):
+        return TableCipher({each.number: bytes([each.number - 1]) * 32 for each in known.data_keys}, SeededRandom(2))
+
+    node.deflates, store = False, node.open()
+    store.write(written := batch(encrypts=True))
+    node.deflates, store.keys = True, ReplicaKeys(cipher_of)
+    store.keys.learn(replace(TABLE, encryption=replace(KEYS, data_keys=(*KEYS.data_keys, DataKey(2, b"newer")))))
+    built = node.restored(store)
+    built.keys = ReplicaKeys(cipher_of)
+    built.keys.learn_stored(built.row(layout.ENCRYPTION_KEY))
+    assert (damaged_rows(built), plain_rows(built)) == (0, expected(written))
 
 
 def test_the_packed_copy_of_a_locked_store_keeps_its_rows(node):
