@@ -3,6 +3,7 @@
 import os
 import struct
 from contextlib import closing
+from itertools import groupby
 from random import Random
 
 import lmdb
@@ -191,12 +192,11 @@ def test_the_check_of_a_closed_store_reads_in_large_pieces(tmp_path, monkeypatch
 
 def test_the_rows_of_a_scattered_file_without_free_pages_are_verified_in_one_pass(tmp_path, monkeypatch):
     monkeypatch.setattr(file_walk, "DENSE_LEAVES", 64)
-    random, read_bytes, pread = Random(1), [], os.pread
+    random, stages = Random(1), []
     with closing(LmdbStore(str(tmp_path), 1, 1)) as store:
         for _ in range(150):
             write(store, {random.randbytes(8): random.randbytes(900) for _ in range(20)})
-        monkeypatch.setattr(os, "pread", lambda *given: (read_bytes.append(given[1]), pread(*given))[1])
         verification = Verification(store)
-        while not verification.step():
-            pass
-        assert sum(read_bytes) < 1.3 * store.space().file
+        while not verification.step(48):
+            stages.append(verification.walk.stage.name)
+    assert [stage for stage, _ in groupby(stages)] == ["PLAN", "SWEEP", "GAPS"]
