@@ -64,7 +64,7 @@ class Overlap:
         return self.member.node.hosted(self.partition.id)
 
     def hold_at(self, step, cause):
-        create = "stage" if cause in ("encryption", "child", "parent") else "restore"
+        create = {"repair": "restore", "compaction": "restore", "peer": "receive"}.get(cause, "stage")
         owner, name = {
             "creating": (LmdbStores, create),
             "cleaning": (LmdbStore, "close"),
