@@ -159,6 +159,8 @@ class InternalRows:
 
     async def last(self, limit: int, prefix: str, before: str = "") -> list[Item]:
         """Return up to `limit` rows whose names have the prefix, in descending order from below the name `before`."""
+        if not limit:  # which a query would take for no limit
+            return []
         start, found = self._key(prefix), list[Item]()
         keys = KeyRange(start, self._key(before) if before else prefix_end(start))
 
