@@ -70,6 +70,10 @@ class Items:
         stored = self._store.get(key)
         return _MISSING if stored is None else OldItem(stored, codec.opened(key, stored)[0]), 0
 
+    def current_size(self, key: bytes) -> int:
+        """The size of the `current` item."""
+        return self.current(key)[0].size if key in self._rows else self._store.item_size(key)
+
     def expect(self, keys: Sequence[bytes], probe: RowProbe) -> None:
         """Tell the probe which rows deciding writes to these items reads."""
         probe.expect_rows(layout.ITEM, keys)

@@ -54,6 +54,11 @@ class MemoryStore:
         """An item's stored bytes by its row key."""
         return self.row(layout.ITEM + key)
 
+    def item_size(self, key: bytes) -> int:
+        """The size of a verified item, or 0."""
+        stored = self.get(key)
+        return 0 if stored is None else codec.opened(key, stored)[0]
+
     def collection_size(self, hash_: bytes) -> int:
         """The size of an item collection."""
         return layout.decode_collection(self._rows.get(layout.collection_key(hash_)))

@@ -120,6 +120,10 @@ class StoreRows(Protocol):
         """An item's stored bytes, header included, by its row key."""
         ...
 
+    def item_size(self, key: bytes) -> int:
+        """An item's size in DynamoDB's bytes, or 0, for less work than its `get`. Raises CorruptItem."""
+        ...
+
     def collection_size(self, hash_: bytes) -> int:
         """The size of an item collection and its index entries in DynamoDB's bytes, or 0."""
         ...

@@ -16,6 +16,8 @@ LARGE_CLASSES = {
     "storagenode/log/node_log.py:NodeLog": "each kind of record has its methods, and all share one order on disk",
     "storagenode/replicas/hosted.py:HostedReplica": "the one shell that performs a replica's effects",
     "storagenode/storage/lmdb_store.py:LmdbStore": "it implements the interface of stores, and can pin its file",
+    "storagenode/storage/memory_store.py:MemoryStore": "it implements the interface of stores",
+    "storagenode/storage/store.py:Store": "it adds a store's files to the reads and writes of `StoreRows`",
     "trizone/faults.py:Faults": "a public interface with one method for each kind of fault",
     "trizone/replication/leadership.py:Leadership": "lease, hand-over and progress begin and end with one epoch",
     "trizone/replication/replica.py:Replica": "the core's interface: its events, and read-only views of its state",

@@ -121,7 +121,7 @@ class WriteRun:
             return None
         changes = [Changed(body, size, b"") for body, size in zip(bodies, sizes, strict=True)]
         try:  # `bodies` are the unconditional puts, which come first; `actions` are the remaining writes
-            old_sizes = [items.current(key)[0].size for key in keys[: len(changes)]]
+            old_sizes = [items.current_size(key) for key in keys[: len(changes)]]
             room = GROUP_BYTES_MAX - max(sum(old_sizes), sum(sizes)) if self._request.count else inf
             for operation in map(operation_of, writes.actions[:]):
                 old = items.current(operation.key)[0]

@@ -6,6 +6,7 @@ import zlib
 from base64 import b64encode
 from contextlib import ExitStack, closing
 from random import Random
+from unittest.mock import Mock
 
 import pytest
 from msgspec.structs import replace
@@ -29,8 +30,8 @@ from trizone.dynamo import codec
 from trizone.dynamo.change import encode_change
 from trizone.dynamo.table import DataKey
 from trizone.storagenode.core.store_errors import DAMAGE
-from trizone.storagenode.storage import layout
-from trizone.storagenode.storage.deflated_rows import PLAIN_BYTES_MAX, deflate, inflate, is_intact_deflated
+from trizone.storagenode.storage import deflated_rows, layout
+from trizone.storagenode.storage.deflated_rows import PLAIN_BYTES_MAX, Deflater, deflate, inflate, is_intact_deflated
 from trizone.storagenode.storage.encrypted_rows import ReplicaKeys
 from trizone.storagenode.storage.formats import StoreUnknown
 from trizone.storagenode.storage.large_stores import LargeStores
@@ -112,9 +113,31 @@ def test_the_stream_is_standard_deflate_behind_the_head():
     assert (stored[:5], zlib.decompress(stored[9:], -15)) == (plain[:4] + b"\x81", plain[5:])
 
 
-def test_base64_shrinks_by_a_fifth():
-    plain = item(b"a", b'{"v":{"B":"%s"}}' % b64encode(Random(1).randbytes(1500)))
-    assert len(deflate(layout.ITEM + b"a", plain)) < 0.8 * len(plain)
+def test_random_bytes_stay_plain_and_are_soon_only_sampled(monkeypatch):
+    key, deflater, random = layout.ITEM + b"a", Deflater(), Random(1)
+    monkeypatch.setattr(deflated_rows, "compress", tries := Mock(wraps=deflated_rows.compress))
+    for _ in range(1000):
+        noise = item(b"a", b'{"v":{"B":"%s"}}' % b64encode(random.randbytes(1500)))
+        assert deflater.deflate(key, noise) == noise
+    assert tries.call_count < 100
+    change = encode_change(b"a", b"", item(b"a"))
+    assert len(deflater.deflate(layout.change_key(1), change)) < len(change)
+    are_deflated = [len(deflater.deflate(key, item(b"a"))) < len(TEXT) for _ in range(40)]
+    assert all(are_deflated[16:])
+
+
+def test_an_items_size_is_known_without_inflating_it_and_is_never_a_damaged_one(node, monkeypatch):
+    store = node.open()
+    store.write(batch())
+    with monkeypatch.context() as patched:
+        patched.setattr(deflated_rows, "decompress", None)
+        assert [store.item_size(key) for key in (b"a", b"noise")] == [len(TEXT), 1000]
+    assert store.item_size(b"absent") == 0
+    stored = stored_rows(store)[layout.ITEM + b"a"]
+    for at in (*range(codec.HEADER_SIZE), len(stored) - 9):
+        overwrite(store, layout.ITEM + b"a", stored[:at] + bytes([stored[at] ^ 1]) + stored[at + 1 :])
+        with pytest.raises(DAMAGE):
+            store.item_size(b"a")
 
 
 def test_a_plain_change_row_whose_checksum_begins_like_a_deflated_item_stays_itself():
@@ -294,7 +317,7 @@ def test_a_stream_is_inflated_only_to_the_bound():
 
 
 def test_the_largest_items_come_back():
-    plain = item(b"a", b64encode(Random(1).randbytes(400_000)))
+    plain = item(b"a", Random(1).randbytes(400_000).hex().encode())
     stored = deflate(layout.ITEM + b"a", plain)
     assert len(stored) < len(plain)
     assert inflate(layout.ITEM + b"a", stored) == plain
