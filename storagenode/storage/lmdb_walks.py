@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 import threading
 from collections.abc import Callable, Iterable, Iterator
-from contextlib import ExitStack, closing, suppress
+from contextlib import ExitStack, closing, contextmanager, suppress
 from dataclasses import dataclass
 from functools import partial
 from itertools import chain
@@ -53,7 +53,7 @@ class WalkReader:
 
     def next_slice(self, rows: int, lock: threading.Lock) -> Callable[[], None]:
         """Return a function that checks the next slice of the store as it is now, in any thread and under the lock."""
-        with ExitStack() as opened:
+        with _voiding_on_error(self.walk), ExitStack() as opened:
             work = self._prepare(rows, opened)
             self.walk.begin()
             return partial(_run_slice, self.walk, work, lock, opened.pop_all())
@@ -70,10 +70,11 @@ class WalkReader:
             return partial(walk.take, found if first is None else chain((first,), found), rows, gaps[-1][1])
         assert isinstance(environment, Environment)
         file = opened.enter_context(closing(_StoreFile(environment.file, environment.page_bytes, walk)))
+        # The pin keeps a write during the slice from replacing a page while it is being read.
+        transaction = next(opened.enter_context(closing(environment.scan(self._pin))))
         if walk.stage is WalkStage.SWEEP:
             return partial(walk.sweep, file.read, self._check, rows)
-        pin = opened.enter_context(closing(environment.scan(self._pin)))
-        return partial(walk.plan, file.state_after(next(pin)), file.read, rows)
+        return partial(walk.plan, file.state_after(transaction), file.read, rows)
 
     def _pin(self, reading: Transaction) -> Iterator[int]:
         """Yield the id of the transaction's state, which is kept until the generator is closed."""
@@ -103,13 +104,18 @@ class WalkReader:
 
 
 def _run_slice(walk: RowWalk, work: Callable[[], None], lock: threading.Lock, opened: ExitStack) -> None:
-    with lock, opened:
-        try:
-            if not walk.void:
-                work()
-        except BaseException:
-            walk.void = True  # it has counted only a part of the slice
-            raise
+    with lock, opened, _voiding_on_error(walk):
+        if not walk.void:
+            work()
+
+
+@contextmanager
+def _voiding_on_error(walk: RowWalk) -> Iterator[None]:
+    try:
+        yield
+    except BaseException:
+        walk.void = True  # it may have counted a part of the slice
+        raise
 
 
 def _balanced(stored: Iterable[Row], checked: RowCheck) -> Rows:

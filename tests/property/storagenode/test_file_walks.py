@@ -90,6 +90,19 @@ def test_a_store_at_rest_is_read_without_lmdb_and_in_large_pieces(store, monkeyp
     assert len([size for size in reads if size > 4096]) <= 2 * windows  # for the leaves, and for the large values
 
 
+def test_no_page_is_reused_while_a_slice_may_be_reading_it(store, tmp_path):
+    walk, random = store.begin_walk(), Random(5)
+    while walk.stage is WalkStage.PLAN:
+        store.walk_slice(walk, 100)()
+        walk.end()
+    before, check = Pages((tmp_path / "data.mdb").read_bytes()), store.walk_slice(walk, 100)
+    for _ in range(10):
+        write(store, random, KEYS[::10])
+    after = (tmp_path / "data.mdb").read_bytes()
+    assert all(after[at : at + before.size] == before.data[at : at + before.size] for at in before.pages["leaf"])
+    check()
+
+
 def test_a_slow_walk_does_not_make_the_file_grow(store):
     random, before = Random(2), store.space().file
     walk, _ = walk_among(store, 8, lambda: write(store, random, random.sample(KEYS[:20], 1), sizes=(30,)))
