@@ -64,7 +64,7 @@ class Overlap:
         return self.member.node.hosted(self.partition.id)
 
     def hold_at(self, step, cause):
-        create = {"repair": "restore", "compaction": "restore", "peer": "receive"}.get(cause, "stage")
+        create = "stage" if cause in ("encryption", "child", "parent") else "receive" if cause == "peer" else "restore"
         owner, name = {
             "creating": (LmdbStores, create),
             "cleaning": (LmdbStore, "close"),

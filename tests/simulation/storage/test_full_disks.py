@@ -17,6 +17,7 @@ from tests.simulation.harness.replicas import follower, leader
 from tests.simulation.harness.snapshot_cluster import TABLE, run
 from tests.support.waiting import until
 from trizone.api.http.messages import HttpRequest
+from trizone.cluster.wire.replication_pb2 import SnapshotReply
 from trizone.storagenode.core.log_errors import LogCorrupt
 from trizone.storagenode.metrics import StorageNodeMetrics
 from trizone.storagenode.replicas.health import Damage
@@ -568,7 +569,7 @@ async def test_a_replica_that_repairs_itself_while_a_download_starts_keeps_its_s
     assert await until(installer._copier.bulk.locked, 1, step=0.0001)
     assert hosted.health.is_damaged
     hosted.replica.snapshots.request_repair(offered.position)
-    download = await installer._begin(hosted, _Fetch(), encode_manifest(offered), None)
+    download = await installer._begin(hosted, _Fetch(), SnapshotReply(manifest=encode_manifest(offered)))
     hosted.replica.snapshots.cancel_repair()
     assert await until(lambda: not hosted.health.is_damaged, 1)
     assert member.disk.exists(own)
