@@ -17,7 +17,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from functools import partial
-from weakref import WeakSet
+from weakref import WeakSet, proxy
 
 from trizone.cluster.key_range import ALL_KEYS, KeyRange
 from trizone.cluster.runtime.executor import BlockingExecutor
@@ -109,7 +109,7 @@ class HostedReplica:
         self.led_epoch = 0  # the last epoch in which it led
         self.steps = 0
         """A counter that rises with every event on the replica."""
-        self.proposals = Proposals(self, context)
+        self.proposals = Proposals(proxy(self), context)  # a cycle would keep a dropped replica in memory
         self.answers = PendingAnswers()
         self.watchers: dict[object, Callable[[], object]] = {}
         """Callbacks that run once, when the applied state next changes or leadership is lost.
