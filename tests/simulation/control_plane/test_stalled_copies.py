@@ -129,9 +129,9 @@ def test_a_stalled_repair_without_another_node_is_reported_holds_up_no_other_zon
 
 @pytest.mark.slow
 def test_the_stalled_repairs_of_one_leader_do_not_hold_up_those_of_another_on_the_zone_s_last_node():
-    @shaped(zones=(1, 1, 1), partitions=24, replace_after=10)
+    @shaped(zones=(1, 1, 1), partitions=36, replace_after=10)  # b leads more than the seven that may stall
     async def story(site):
-        await fill(site, 200, 100)
+        await fill(site, 400, 100)
         site.network.cut(site.b.name, NEW)
         site.add_node(NEW, site.a.zone)
         await site.stop(site.a)
