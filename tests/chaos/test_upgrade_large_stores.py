@@ -1,0 +1,116 @@
+"""Large stores are rebuilt between versions, stay plain while an upgrade is held, and are deflated after it."""
+
+import asyncio
+import shutil
+import subprocess
+from pathlib import Path
+
+import pytest
+
+from tests.chaos.harness.deployment import CURRENT, deployed
+from tests.chaos.harness.load import Load, create_table
+from tests.chaos.test_upgrade import faults, writing
+from tests.support.launching import version_at
+from tests.support.waiting import eventually_async
+from trizone.cluster.features import SUPPORTED_LEVEL
+
+pytestmark = [pytest.mark.slow, pytest.mark.timeout(600)]
+
+TRIMMING = ("log_segment_bytes=1048576", "snapshot_log_bytes=262144", "log_keep_seconds=0.5")
+LARGE = ("env", "TRIZONE_LARGE_STORE_BYTES=1", *CURRENT)
+"""The current version, with a setting that the release would refuse in a file."""
+TEXTS, ITEMS = "texts", 200
+
+
+def text_item(number, version):
+    return {"id": {"S": str(number)}, "text": {"S": f"version {version} of item {number}, " * 600}}
+
+
+async def overwrite(region, version):
+    client = region.client("texts")
+    for number in range(ITEMS):
+        await client.call("PutItem", {"TableName": TEXTS, "Item": text_item(number, version)})
+    await client.close()
+
+
+async def has_texts(region, version):
+    client, keys = region.client("texts"), [{"id": {"S": str(number)}} for number in range(ITEMS)]
+    found = [await client.call("GetItem", {"TableName": TEXTS, "Key": key, "ConsistentRead": True}) for key in keys]
+    await client.close()
+    return [each.get("Item") for each in found] == [text_item(number, version) for number in range(ITEMS)]
+
+
+def folder_of(region, name):
+    return Path(region.settings[name]["data"])
+
+
+def are_marked(region):
+    return [
+        b"0.7.0" in (folder_of(region, name) / "identity.json").read_bytes() for name in region.names("storagenode")
+    ]
+
+
+async def restart(region, version, *names):
+    for name in names:
+        await region.stop(name)
+        await region.start(version, name)
+        await eventually_async(lambda name=name: region.get(name, "/readyz?synced"), f"{name} is in sync")
+        await region.healthy()
+
+
+async def rebuild(region, version, name):
+    """Leave a node only its log, once that is trimmed, and wait until it has fetched its replicas from its peers."""
+
+    async def is_trimmed():
+        return any(folder_of(region, name).glob("snapshots/*.manifest")) and not first_segment.exists()
+
+    async def has_fetched():
+        return region.log(name).count("by a snapshot") > before and await region.get(name, "/readyz?synced")
+
+    first_segment, before = folder_of(region, name) / f"log/{1:016x}.segment", region.log(name).count("by a snapshot")
+    await eventually_async(is_trimmed, f"{name} has trimmed its log")
+    await region.stop(name)
+    for part in ("partitions", "snapshots"):
+        shutil.rmtree(folder_of(region, name) / part)
+    await region.start(version, name)
+    await eventually_async(has_fetched, f"{name} has fetched its replicas")
+    await region.healthy()
+
+
+async def upgrade(region, step):
+    endpoint = f"http://{region.settings['router-1']['listen']}"
+    await asyncio.to_thread(subprocess.run, [*CURRENT, "cluster", "upgrade", step, "--endpoint", endpoint], check=True)
+
+
+async def test_a_held_upgrade_of_large_stores_goes_back_and_a_finished_one_deflates_them(tmp_path):
+    old, load = version_at("94c48c3d", tmp_path / "old"), Load()
+    options = ("--routers", "2", "--leaders", "spread", *(f"--set={each}" for each in TRIMMING))
+    async with deployed(old, tmp_path / "data", *options) as (region,):
+        admin, nodes = region.client("admin"), region.names("storagenode")
+        others = *region.names("autoadmin"), *region.names("router")
+        await create_table(admin)
+        await create_table(admin, TEXTS)
+        await admin.close()
+        await upgrade(region, "hold")
+        async with writing(region, load):
+            await restart(region, LARGE, *nodes[:2])
+            await overwrite(region, 1)
+            await rebuild(region, old, nodes[2])
+            await restart(region, old, nodes[1])
+            await rebuild(region, LARGE, nodes[0])
+
+            await restart(region, LARGE, *nodes[1:], *others)
+            await overwrite(region, 2)
+            assert not any(are_marked(region))
+            await restart(region, old, *others, *nodes)
+            assert await has_texts(region, 2)
+
+            await restart(region, LARGE, *nodes, *others)
+            await upgrade(region, "finish")
+            await region.reaches("feature_level", SUPPORTED_LEVEL)
+            await overwrite(region, 3)
+            assert all(are_marked(region))
+            await rebuild(region, LARGE, nodes[1])
+        region.kill(nodes[0])  # the rebuilt node must now be part of every majority
+        assert await has_texts(region, 3)
+        assert await faults(region, load) == []
