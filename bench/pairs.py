@@ -24,10 +24,11 @@ from pathlib import Path
 import uvloop
 
 from bench.comparison import COMPARISON, TABLE_WORKLOADS, TableWorkload
+from bench.harness import nested
 from bench.harness.calls import prepare
 from bench.harness.load import all_of, counts, for_seconds, run
 from bench.harness.modes import MODES, add_modes
-from bench.harness.requests import ITEM_BYTES, ITEMS, QUERY_PARTITIONS, TOKEN, Requests, create_table, item_of, key_of
+from bench.harness.requests import ITEMS, QUERY_PARTITIONS, TOKEN, Requests, create_table, item_of, key_of
 from bench.harness.server import cpu_by_process, cpu_seconds, exiting_on_sigterm, settle
 
 ROOT = Path(__file__).resolve().parents[1]
@@ -47,8 +48,8 @@ def _put_record(made: Requests, dice: random.Random) -> bytes:
     texts = {f"text{number}": {"S": dice.randbytes(8).hex()} for number in range(8)}
     numbers = {f"number{number}": {"N": str(dice.randrange(10**6))} for number in range(5)}
     others = {"price": {"N": "12.5"}, "paid": {"BOOL": True}, "tags": {"SS": ["new", "gift"]}}
-    nested = {"address": {"M": texts}, "history": {"L": list(numbers.values())}}
-    item = key_of(dice.randrange(ITEMS)) | texts | numbers | others | nested
+    inner = {"address": {"M": texts}, "history": {"L": list(numbers.values())}}
+    item = key_of(dice.randrange(ITEMS)) | texts | numbers | others | inner
     return made.raw("PutItem", {"TableName": made.table, "Item": item})
 
 
@@ -85,8 +86,7 @@ WORKLOADS = {
     "index-put": COMPARISON["put 1 KB"],
 }
 OWN_TABLES = TABLE_WORKLOADS | {
-    # The items of "query" are too small for a large store to deflate them.
-    "query-1kb": TableWorkload(COMPARISON["query of 20"], lambda made: made.loading_lists(ITEM_BYTES, random.Random(1)))
+    name: TableWorkload(make, nested.loading_small) for name, make in nested.SMALL_WORKLOADS.items()
 }
 
 

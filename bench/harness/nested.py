@@ -1,4 +1,4 @@
-"""Workloads on nested items: orders of 4 KB, most of which is a list of maps."""
+"""Workloads on nested items: orders of 4 KB or of 1 KB, most of which is a list of maps."""
 
 from __future__ import annotations
 
@@ -9,6 +9,7 @@ from bench.harness.requests import Make, Requests, key_of
 
 ORDERS = 500
 LINES = 43
+SMALL_ORDERS, SMALL_LINES, ORDERS_PER_BUYER = 10_000, 10, 20
 PAGE_ITEMS = 100
 STAGES = 20
 """Each filter passes one item in this many."""
@@ -25,12 +26,17 @@ def _line(dice: random.Random) -> dict[str, Any]:
     }
 
 
-def _put(made: Requests, dice: random.Random, number: int) -> bytes:
-    item = key_of(number) | {
+def _small_key(number: int) -> dict[str, Any]:
+    buyer, order = divmod(number, ORDERS_PER_BUYER)
+    return key_of(buyer) | {"sk": {"S": f"{order:03}"}}
+
+
+def _put(made: Requests, dice: random.Random, number: int, *, is_small: bool = False) -> bytes:
+    item = (_small_key(number) if is_small else key_of(number)) | {
         "stage": {"S": f"stage-{number % STAGES:02}"},
         "revision": {"N": "1"},
         "address": {"M": {name: {"S": dice.randbytes(6).hex()} for name in ("street", "city")}},
-        "entries": {"L": [{"M": _line(dice)} for _ in range(LINES)]},
+        "entries": {"L": [{"M": _line(dice)} for _ in range(SMALL_LINES if is_small else LINES)]},
     }
     return made.raw("PutItem", {"TableName": made.table, "Item": item})
 
@@ -39,6 +45,23 @@ def loading(made: Requests) -> list[bytes]:
     """Return the requests that fill the table."""
     dice = random.Random(made.seed)
     return [_put(made, dice, number) for number in range(ORDERS)]
+
+
+def loading_small(made: Requests) -> list[bytes]:
+    """Return the requests that fill the table of small orders."""
+    dice = random.Random(made.seed)
+    return [_put(made, dice, number, is_small=True) for number in range(SMALL_ORDERS)]
+
+
+def _get_small(made: Requests, dice: random.Random) -> bytes:
+    key = _small_key(dice.randrange(SMALL_ORDERS))
+    return made.raw("GetItem", {"TableName": made.table, "Key": key, "ConsistentRead": True})
+
+
+def _query_small(made: Requests, dice: random.Random) -> bytes:
+    values = {":buyer": _small_key(dice.randrange(SMALL_ORDERS))["pk"]}
+    members = {"KeyConditionExpression": "pk = :buyer", "ExpressionAttributeValues": values}
+    return made.raw("Query", {"TableName": made.table, **members})
 
 
 def _scan(**members: Any) -> Make:
@@ -68,3 +91,9 @@ WORKLOADS: dict[str, Make] = {
     "nested-update": _update("revision"),
     "nested-list-update": _update("entries[0].amount"),  # the worst case: it decodes nearly the whole item
 }
+SMALL_WORKLOADS: dict[str, Make] = {
+    "order-get": _get_small,
+    "order-put": lambda made, dice: _put(made, dice, dice.randrange(SMALL_ORDERS), is_small=True),
+    "order-query": _query_small,
+}
+"""A large store deflates these items, unlike the random ones of the plain workloads."""

@@ -95,17 +95,12 @@ class Requests:
     def loading(self) -> list[bytes]:
         """The requests that fill the table."""
         dice = random.Random(self.seed)
-        puts = [self._bytes("PutItem", Item=item_of(number, dice.randbytes)) for number in range(ITEMS)]
-        return puts + self.loading_lists(QUERY_ITEM_BYTES, dice)
-
-    def loading_lists(self, item_bytes: int, dice: random.Random) -> list[bytes]:
-        """The requests that put the items which queries read."""
-        keys = (
-            {"pk": {"S": f"list-{partition:03}"}, "sk": {"S": f"{number:03}"}}
-            for partition in range(QUERY_PARTITIONS)
-            for number in range(QUERY_ITEMS)
-        )
-        return [self._bytes("PutItem", Item=_item(key, item_bytes, dice.randbytes)) for key in keys]
+        items = [item_of(number, dice.randbytes) for number in range(ITEMS)]
+        for partition in range(QUERY_PARTITIONS):
+            for number in range(QUERY_ITEMS):
+                key = {"pk": {"S": f"list-{partition:03}"}, "sk": {"S": f"{number:03}"}}
+                items.append(_item(key, QUERY_ITEM_BYTES, dice.randbytes))
+        return [self._bytes("PutItem", Item=item) for item in items]
 
     def workload(
         self, name: str, make: Callable[[Requests, random.Random], bytes], variety: int = 1
