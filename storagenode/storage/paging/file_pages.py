@@ -66,7 +66,7 @@ class FilePages(EvictablePages):
         with suppress(OSError):
             file = self._opened()
             for extent in extents:
-                if len(extent) > EXTENT_PAGES_MAX:  # a walk's, which each page in memory would split into two reads
+                if len(extent) > EXTENT_PAGES_MAX:  # only a walk's is so long, and has pages that are in memory
                     file.evict_unmapped(extent)
             file.load(extents)
 

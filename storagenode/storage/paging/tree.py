@@ -184,9 +184,10 @@ class TreeSearch:
                 self._page(_child(parent, at), is_needed=False)
 
     def _page_run(self, pages: range) -> None:
-        """Check consecutive pages. Those between two missing ones are wanted too, so that one read brings all."""
-        if pages[-1] <= self._shape.last_page and (absent := self._file.absent(pages.start, len(pages))):
-            self.missing += range(absent[0], absent[-1] + 1)
+        """Check consecutive pages. If several are missing, all are wanted, so that one read brings them."""
+        if pages[-1] <= self._shape.last_page:
+            absent = self._file.absent(pages.start, len(pages))
+            self.missing += pages if len(absent) > 1 else absent
 
     def _row(self, key: bytes, access: RowAccess, fetched_leaf: int = 0) -> int | None:
         """Check the pages of one row. If its leaf is missing, return that leaf's number for the next search."""

@@ -85,7 +85,11 @@ class CachedFile(ABC):
         """Return those of some consecutive pages that may not be in memory."""
 
     def evict_unmapped(self, extent: range) -> None:
-        """Drop those clean pages of a run that no process has touched through a map."""
+        """Drop those clean pages of a run that no process has touched through a map, so that one read brings it all.
+
+        Each page in memory would split that read in two. It may also carry the mark at which the kernel reads ahead,
+        in smaller pieces, and marks again.
+        """
         size = self.page_bytes
         os.posix_fadvise(self._descriptor, extent.start * size, len(extent) * size, os.POSIX_FADV_DONTNEED)
 
@@ -102,7 +106,9 @@ class CachedFile(ABC):
     def read_once(self, offset: int, size: int) -> bytes:
         """Read some bytes. The pages that come from the disk for that do not stay in memory, to displace no others."""
         page_bytes = self.page_bytes
-        absent = self.absent(offset // page_bytes, -(-(offset % page_bytes + size) // page_bytes))
+        pages = range(offset // page_bytes, -(-(offset + size) // page_bytes))
+        if 1 < len(absent := self.absent(pages.start, len(pages))) < len(pages):
+            self.evict_unmapped(pages)
         data = os.pread(self._descriptor, size, offset)
         for _, run in groupby(enumerate(absent), lambda each: each[1] - each[0]):
             first, *others = (number for _, number in run)
