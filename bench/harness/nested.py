@@ -96,4 +96,3 @@ SMALL_WORKLOADS: dict[str, Make] = {
     "order-put": lambda made, dice: _put(made, dice, dice.randrange(SMALL_ORDERS), is_small=True),
     "order-query": _query_small,
 }
-"""A large store deflates these items, unlike the random ones of the plain workloads."""

@@ -23,10 +23,8 @@ PLAIN_BYTES_MIN: Final = 256
 """A smaller value would save a few dozen bytes, for 7 µs of each write and 3 µs of each read."""
 PLAIN_BYTES_MAX: Final = 16 << 20
 """Above the largest change row: two items of 400 KB, at up to 9 bytes of JSON for each byte."""
-SHARE_MAX: Final = 3 / 4
-"""A value stays plain if its stream would keep more of its size, as for the base64 of random or compressed bytes."""
-FAILURES_MAX: Final = 16
-"""After so many values in a row have stayed plain, only one in so many is tried."""
+SHARE_MAX: Final = 7 / 8
+"""A value that would keep more of its size stays plain."""
 
 _HEADS: Final = {
     layout.ITEM[0]: (0, codec.HEADER_SIZE),
@@ -57,26 +55,10 @@ def deflate(key: bytes, value: bytes) -> bytes:
         return value
     at, end = _HEADS[key[0]]
     stream = compress(value[end:], _LEVEL, _RAW)
-    if len(stream) > SHARE_MAX * (len(value) - end):
+    if end + _CRC_BYTES + len(stream) > SHARE_MAX * len(value):
         return value
     head = value[:at] + _DEFLATED + value[at + 1 : end]
     return head + crc32(stream, crc32(key + head)).to_bytes(_CRC_BYTES, "little") + stream
-
-
-class Deflater:
-    """Deflates the rows of one store or copy, and spends little on a kind of row whose values do not shrink."""
-
-    def __init__(self) -> None:
-        self._failures = dict.fromkeys(_HEADS, 0)
-
-    def deflate(self, key: bytes, value: bytes) -> bytes:
-        """Return the value of any row deflated, or as it is."""
-        if not may_shrink(key, value):
-            return value
-        failures = self._failures[key[0]]
-        stored = value if failures > FAILURES_MAX and failures % FAILURES_MAX else deflate(key, value)
-        self._failures[key[0]] = failures + 1 if stored is value else 0
-        return stored
 
 
 def inflate(key: bytes, value: bytes) -> bytes:

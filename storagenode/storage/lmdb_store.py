@@ -27,7 +27,7 @@ from trizone.dynamo import codec
 from trizone.dynamo.codec import CorruptItem
 from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.checkpoints.keeping import Checkpoints
-from trizone.storagenode.storage.deflated_rows import Deflater, inflate_item, is_intact_deflated
+from trizone.storagenode.storage.deflated_rows import inflate_item, is_intact_deflated
 from trizone.storagenode.storage.encrypted_rows import ItemPage, ReplicaKeys
 from trizone.storagenode.storage.formats import read_format
 from trizone.storagenode.storage.integrity import tallies
@@ -107,7 +107,6 @@ class LmdbStore:
         self.pages = self._environment.pages
         self._syncs = syncs
         self._large, self._is_large, self._examine_at = large, False, 0
-        self._deflater = Deflater()
         self._owner = partition, replica
         self._is_deflated = False  # whether its format row allows deflated rows
         self._disk = (disk or later_on) if syncs else None
@@ -290,8 +289,7 @@ class LmdbStore:
         moved: Moved = []
         is_encrypted, form = self.encrypted or batch.encrypts, None
         if is_encrypted or deflates or self._is_deflated:
-            deflater = self._deflater if deflates else None
-            form = RowForm(self.keys if is_encrypted else None, deflates or self._is_deflated, deflater)
+            form = RowForm(self.keys if is_encrypted else None, deflates or self._is_deflated, deflates)
             if deflates and not self._is_deflated:
                 writing.put(layout.FORMAT_KEY, layout.format_row(*self._owner, deflated=True))
         put, replace, pop = writing.put, writing.replace, writing.pop
@@ -404,7 +402,7 @@ class LmdbStore:
         convert = None
         if packed and self._deflates() and self.keys.can_rewrite(self.row(layout.ENCRYPTION_KEY)):
             keys = copy.copy(self.keys) if self.encrypted else None  # a copy that has begun keeps its cipher
-            convert = RowForm(keys, inflates=True, deflater=Deflater()).deflated_copy
+            convert = RowForm(keys, inflates=True, deflates=True).deflated_copy
         applied = layout.decode_applied(self.row(layout.APPLIED_KEY))
         return self._on_disk().copy(applied, packed=packed, convert=convert)
 

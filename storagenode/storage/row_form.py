@@ -14,7 +14,7 @@ from trizone.dynamo import codec
 from trizone.storagenode.core.store_errors import DAMAGE
 from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.deflated_rows import (
-    Deflater,
+    deflate,
     inflate,
     inflate_item,
     is_intact_deflated,
@@ -34,18 +34,18 @@ class RowForm:
     """The form of one store's rows at one moment. Any thread may use it.
 
     `keys` is None unless the store is encrypted; methods that need a missing cipher raise StoreLocked. With `inflates`,
-    some of its rows may be deflated. With a `deflater`, new ones are.
+    some of its rows may be deflated. With `deflates`, new ones are.
     """
 
-    __slots__ = ("_deflater", "_inflates", "_keys")
+    __slots__ = ("_deflates", "_inflates", "_keys")
 
-    def __init__(self, keys: ReplicaKeys | None, inflates: bool, deflater: Deflater | None = None) -> None:
-        self._keys, self._inflates, self._deflater = keys, inflates, deflater
+    def __init__(self, keys: ReplicaKeys | None, inflates: bool, deflates: bool = False) -> None:
+        self._keys, self._inflates, self._deflates = keys, inflates, deflates
 
     def stored(self, key: bytes, value: bytes) -> bytes:
         """Return the value to store for a row of any kind."""
-        if self._deflater is not None:
-            value = self._deflater.deflate(key, value)
+        if self._deflates:
+            value = deflate(key, value)
         return value if self._keys is None else self._keys.encrypt(key, value)
 
     def plain(self, key: bytes, stored: bytes | None) -> bytes | None:

@@ -6,7 +6,6 @@ import zlib
 from base64 import b64encode
 from contextlib import ExitStack, closing
 from random import Random
-from unittest.mock import Mock
 
 import pytest
 from msgspec.structs import replace
@@ -31,7 +30,7 @@ from trizone.dynamo.change import encode_change
 from trizone.dynamo.table import DataKey
 from trizone.storagenode.core.store_errors import DAMAGE
 from trizone.storagenode.storage import deflated_rows, layout
-from trizone.storagenode.storage.deflated_rows import PLAIN_BYTES_MAX, Deflater, deflate, inflate, is_intact_deflated
+from trizone.storagenode.storage.deflated_rows import PLAIN_BYTES_MAX, deflate, inflate, is_intact_deflated
 from trizone.storagenode.storage.encrypted_rows import ReplicaKeys
 from trizone.storagenode.storage.formats import StoreUnknown
 from trizone.storagenode.storage.large_stores import LargeStores
@@ -113,17 +112,9 @@ def test_the_stream_is_standard_deflate_behind_the_head():
     assert (stored[:5], zlib.decompress(stored[9:], -15)) == (plain[:4] + b"\x81", plain[5:])
 
 
-def test_random_bytes_stay_plain_and_are_soon_only_sampled(monkeypatch):
-    key, deflater, random = layout.ITEM + b"a", Deflater(), Random(1)
-    monkeypatch.setattr(deflated_rows, "compress", tries := Mock(wraps=deflated_rows.compress))
-    for _ in range(1000):
-        noise = item(b"a", b'{"v":{"B":"%s"}}' % b64encode(random.randbytes(1500)))
-        assert deflater.deflate(key, noise) == noise
-    assert tries.call_count < 100
-    change = encode_change(b"a", b"", item(b"a"))
-    assert len(deflater.deflate(layout.change_key(1), change)) < len(change)
-    are_deflated = [len(deflater.deflate(key, item(b"a"))) < len(TEXT) for _ in range(40)]
-    assert all(are_deflated[16:])
+def test_base64_shrinks_by_a_fifth():
+    plain = item(b"a", b'{"v":{"B":"%s"}}' % b64encode(Random(1).randbytes(1500)))
+    assert len(deflate(layout.ITEM + b"a", plain)) < 0.8 * len(plain)
 
 
 def test_an_items_size_is_known_without_inflating_it_and_is_never_a_damaged_one(node, monkeypatch):
