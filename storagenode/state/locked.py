@@ -182,7 +182,7 @@ class _Rewound:
             store.rows,
         )
         self.meta, self.collection_size, self.row_sum = store.meta, store.collection_size, store.row_sum
-        self.operation_ids = store.operation_ids
+        self.operation_ids, self.item_size = store.operation_ids, store.item_size
 
     @property
     def keys(self) -> ReplicaKeys:
