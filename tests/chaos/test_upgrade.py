@@ -4,17 +4,15 @@ from __future__ import annotations
 
 import os
 import sys
-from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager
 from functools import partial
 from pathlib import Path
 
 import pytest
 
 from tests.chaos.harness.deployment import CURRENT, Deployment, deployed
-from tests.chaos.harness.http_client import Refused
-from tests.chaos.harness.load import TABLE, Load, create_table, under_load, values_found
+from tests.chaos.harness.load import TABLE, Load, create_table
 from tests.chaos.harness.report import Report
+from tests.chaos.harness.upgrading import contents, faults, progress, writing
 from tests.support.launching import version_at
 from tests.support.waiting import eventually_async
 from trizone.cluster.features import SUPPORTED_LEVEL
@@ -22,49 +20,7 @@ from trizone.cluster.features import SUPPORTED_LEVEL
 RELEASES = ("49acb17", "288832b", "81e4d903", "9000b285", "edb68f94", "94c48c3d")
 COMMITS = [*RELEASES[:-1], pytest.param(os.environ.get("UPGRADE_FROM", RELEASES[-1]), id="latest")]
 REGIONS = ("--regions", "eu-west-1,us-east-1", "--routers", "1")
-WRITERS, WRITES_PER_STEP = 4, 100
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(900)]
-
-
-@asynccontextmanager
-async def writing(region: Deployment, load: Load) -> AsyncIterator[None]:
-    """Write for the duration of the block. No write may fail."""
-    clients = [region.client(f"writer-{number}") for number in range(WRITERS)]
-    load.stopping = False
-    async with under_load(load, clients, seed=1):
-        await progress(region, load)
-        yield
-        await progress(region, load)
-    for client in clients:
-        await client.close()
-    assert load.failed == []
-
-
-async def progress(region: Deployment, load: Load) -> None:
-    """Wait for more acknowledged writes, and check that a consistent scan sees those before."""
-    wanted, keys = len(load.acknowledged) + WRITES_PER_STEP, set(load.ledger.acknowledged)
-
-    async def written() -> bool:
-        return len(load.acknowledged) >= wanted
-
-    await eventually_async(written, "writes go on", load.failed)
-    assert keys <= (await contents(region))[0].keys()
-
-
-async def contents(region: Deployment) -> tuple[dict[str, int], dict[str, int]]:
-    client = region.client("reader")
-    try:
-        return await values_found(client)
-    finally:
-        await client.close()
-
-
-async def faults(region: Deployment, load: Load) -> list[str]:
-    try:
-        items, counters = await contents(region)
-    except Refused as error:
-        return [str(error)]
-    return load.ledger.faults_of_items(items) + load.ledger.faults_of_counters(counters)
 
 
 async def replicated(region: Deployment, load: Load) -> None:

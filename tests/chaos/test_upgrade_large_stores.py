@@ -9,7 +9,7 @@ import pytest
 
 from tests.chaos.harness.deployment import CURRENT, deployed
 from tests.chaos.harness.load import Load, create_table
-from tests.chaos.test_upgrade import faults, writing
+from tests.chaos.harness.upgrading import faults, writing
 from tests.support.launching import version_at
 from tests.support.waiting import eventually_async
 from trizone.cluster.features import SUPPORTED_LEVEL

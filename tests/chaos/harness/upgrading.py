@@ -1,0 +1,54 @@
+"""The writes that go on during an upgrade, and the check that none is lost."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
+
+from tests.chaos.harness.deployment import Deployment
+from tests.chaos.harness.http_client import Refused
+from tests.chaos.harness.load import Load, under_load, values_found
+from tests.support.waiting import eventually_async
+
+WRITERS, WRITES_PER_STEP = 4, 100
+
+
+@asynccontextmanager
+async def writing(region: Deployment, load: Load) -> AsyncIterator[None]:
+    """Write for the duration of the block. No write may fail."""
+    clients = [region.client(f"writer-{number}") for number in range(WRITERS)]
+    load.stopping = False
+    async with under_load(load, clients, seed=1):
+        await progress(region, load)
+        yield
+        await progress(region, load)
+    for client in clients:
+        await client.close()
+    assert load.failed == []
+
+
+async def progress(region: Deployment, load: Load) -> None:
+    """Wait for more acknowledged writes, and check that a consistent scan sees those before."""
+    wanted, keys = len(load.acknowledged) + WRITES_PER_STEP, set(load.ledger.acknowledged)
+
+    async def written() -> bool:
+        return len(load.acknowledged) >= wanted
+
+    await eventually_async(written, "writes go on", load.failed)
+    assert keys <= (await contents(region))[0].keys()
+
+
+async def contents(region: Deployment) -> tuple[dict[str, int], dict[str, int]]:
+    client = region.client("reader")
+    try:
+        return await values_found(client)
+    finally:
+        await client.close()
+
+
+async def faults(region: Deployment, load: Load) -> list[str]:
+    try:
+        items, counters = await contents(region)
+    except Refused as error:
+        return [str(error)]
+    return load.ledger.faults_of_items(items) + load.ledger.faults_of_counters(counters)
