@@ -19,9 +19,11 @@ _INIT = """
 if [ -d /sys/fs/cgroup/memory ]; then mount -o remount,bind,rw /sys/fs/cgroup/memory; fi
 exec /lib/systemd/systemd
 """
+HOME = "/root"
+"""The home folder inside each server."""
 _VARIABLES = (
     "PATH=/opt/trizone/bin:/usr/sbin:/usr/bin",
-    "HOME=/root",
+    f"HOME={HOME}",
     "AWS_EC2_METADATA_DISABLED=true",
     "PIP_NO_INDEX=1",
     "PIP_FIND_LINKS=/wheels",

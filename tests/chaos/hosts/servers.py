@@ -10,7 +10,7 @@ from pathlib import Path
 
 from tests.chaos.harness.deployment import Deployment, role_of
 from tests.chaos.harness.zones import DistantZones
-from tests.chaos.hosts.machine import Machine
+from tests.chaos.hosts.machine import HOME, Machine
 from tests.chaos.hosts.site import BALANCER, block, clone_and_run
 from tests.support.doc_commands import page
 from tests.support.waiting import eventually_async
@@ -20,7 +20,7 @@ ADMINS = [f"admin-{number}" for number in (1, 2, 3)]
 NODES = [f"node-{number}" for number in range(1, 7)]
 SPARE = "node-7"
 ZONE = {host: f"zone-{'cab'[int(host[-1]) % 3]}" for host in (*ADMINS, *NODES, SPARE)}
-SECRETS = "/root/secrets"
+SECRETS = f"{HOME}/secrets"
 """The folder on the first server in which the operator creates keys and certificates."""
 
 

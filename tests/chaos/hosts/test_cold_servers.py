@@ -9,6 +9,7 @@ import pytest
 
 from tests.chaos.harness.load import Load, create_table, under_load, values_found
 from tests.chaos.hosts import manual_steps as steps
+from tests.chaos.hosts.machine import HOME
 from tests.chaos.hosts.manual_steps import CHECK, CONFIG, FILE, FIRST
 from tests.chaos.hosts.site import ENDPOINT, booted, release
 from tests.support.call_filter import UNITS
@@ -191,5 +192,5 @@ async def follow_the_remedy(server):
     assert note["nodes"] == [f"{server.name}.example.com-1"]
     (server.home / "drop-in").write_text(ALLOW_MINCORE)
     edit = note["remedy"].rpartition(": ")[2]
-    await server.shell(f"SYSTEMD_EDITOR='cp /root/drop-in' script --quiet --return --command '{edit}' /dev/null")
+    await server.shell(f"SYSTEMD_EDITOR='cp {HOME}/drop-in' script --quiet --return --command '{edit}' /dev/null")
     await restart(server, "storagenode")
