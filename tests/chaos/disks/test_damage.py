@@ -24,6 +24,7 @@ TYPICAL = [
     ("leaf key: flipped", "leader", False),
     ("branch: misdirected", "follower", False),
     ("leaf: zeroed", "follower", False),
+    ("file: truncated", "follower", False),  # LMDB crashes on any read beyond the end
     ("last frame: body flipped", "follower", True),
     (OLDER_FOLDER, "follower", True),
     ("leaf: zeroed", ADMIN, False),
