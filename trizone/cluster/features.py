@@ -179,6 +179,9 @@ class Feature(IntEnum):
     PINNED_FILES = 48
     """A large replica's rebuild fetches its peer's store file as it is pinned, not a snapshot."""
 
+    CHECKPOINT_BASES = 49
+    """A large store's log is trimmed at its checkpoint, and it has no standing snapshot."""
+
 
 SUPPORTED_LEVEL = int(max(Feature))
 """The highest level that this version can read."""
