@@ -28,6 +28,7 @@ from trizone.storagenode.replicas.loader import EntryLoader
 from trizone.storagenode.replicas.peers import Peers
 from trizone.storagenode.replicas.thrifty import ThriftySending
 from trizone.storagenode.snapshots.installer import Installer
+from trizone.storagenode.snapshots.slowest import SlowestReplicas
 from trizone.storagenode.splits.coordinator import SplitCoordinator
 from trizone.storagenode.splits.participants import Participants
 from trizone.storagenode.upkeep.halts import Halts
@@ -48,6 +49,7 @@ class NodeEvents:
         session: AdminSession,
         readers: ReaderLoop,
         installer: Installer,
+        slowest: SlowestReplicas,
         repairs: Repairs,
         participants: Participants,
         coordinator: SplitCoordinator,
@@ -63,6 +65,7 @@ class NodeEvents:
         self._session = session
         self._readers = readers
         self._installer = installer
+        self._slowest = slowest
         self._repairs = repairs
         self._participants = participants
         self._coordinator = coordinator
@@ -102,6 +105,7 @@ class NodeEvents:
             self._elections.after_surge(self._session.changed)
         if hosted.replica.role == "leader":
             self.elections_won += hosted.note_leadership()
+            self._slowest.watch(hosted)
             self._coordinator.consider(hosted)
             if not may_wait:
                 self._elections.beat_soon()

@@ -498,6 +498,7 @@ class StorageNode:
             self.session,
             readers,
             self.snapshots.installer,
+            self.snapshots.slowest,
             self.upkeep.repairs,
             self.splits.participants,
             self.splits.coordinator,

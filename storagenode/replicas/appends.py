@@ -44,6 +44,8 @@ def append_to_wire(partition: int, append: Append) -> OutgoingAppend:
         membership=append.membership.encode() if append.lowest else b"",
         held=append.held,
     )
+    if append.lacked:
+        message.lacked, message.lacked_by_live = append.lacked, append.lacked_by_live
     return OutgoingAppend(message, frame_entries(partition, append.entries))
 
 
@@ -73,4 +75,6 @@ def append_from_wire(append: replication_pb2.Append) -> Append:
         append.lowest,
         Membership.decode(append.membership) if append.membership else UNKNOWN,
         append.held,
+        lacked := append.lacked,
+        lacked and append.lacked_by_live,
     )

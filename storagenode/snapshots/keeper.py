@@ -21,6 +21,7 @@ from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.replicas.states import StorePurpose
 from trizone.storagenode.snapshots.compactor import Compactor
 from trizone.storagenode.snapshots.copier import SnapshotCopier
+from trizone.storagenode.snapshots.slowest import SlowestReplicas
 from trizone.storagenode.snapshots.trimmer import LogTrimmer
 from trizone.storagenode.snapshots.trimming import (
     KEEP_FOR_ALL,
@@ -51,7 +52,7 @@ SNAPSHOT_START_BYTES: Final = 4 << 20
 class SnapshotKeeper:
     """Schedules the snapshots of a node's replicas, one at a time."""
 
-    def __init__(self, parts: NodeParts, copier: SnapshotCopier, trimmer: LogTrimmer) -> None:
+    def __init__(self, parts: NodeParts, copier: SnapshotCopier, trimmer: LogTrimmer, slowest: SlowestReplicas) -> None:
         self._settings = parts.settings
         self._clock = parts.clock
         self._log = parts.log
@@ -60,6 +61,7 @@ class SnapshotKeeper:
         self._replicas = parts.replicas
         self._copier = copier
         self._trimmer = trimmer
+        self._slowest = slowest
         self._damaged_segments = parts.damaged_segments
         self._wanted: dict[int, None] = parts.replicas.notes()  # partitions for which `want` was called
         self._retry_at: dict[int, float] = parts.replicas.notes()  # by partition, after a failed snapshot
@@ -130,6 +132,7 @@ class SnapshotKeeper:
             partition, position = hosted.partition_id, hosted.replica.last_position
             if self._grown_at.get(partition, (-1, now))[0] != position:
                 self._grown_at[partition] = position, now
+                self._slowest.watch(hosted)
             live = hosted.store.space().live if self._is_sound(hosted, now) else 0
             hosted.replica.sending.starts_with_snapshot = SNAPSHOT_START_BYTES < live < self._space.free // 2
 

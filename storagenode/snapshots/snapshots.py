@@ -9,6 +9,7 @@ from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.snapshots.copier import SnapshotCopier
 from trizone.storagenode.snapshots.installer import Installer
 from trizone.storagenode.snapshots.keeper import SnapshotKeeper
+from trizone.storagenode.snapshots.slowest import SlowestReplicas
 from trizone.storagenode.snapshots.source import SnapshotSource
 from trizone.storagenode.snapshots.trimmer import LogTrimmer
 
@@ -31,7 +32,8 @@ class Snapshots:
             limits_idle=rate != DEFAULT_SNAPSHOT_BYTES_PER_SECOND,
         )
         self.copier = SnapshotCopier(parts, pace)
-        self.keeper = SnapshotKeeper(parts, self.copier, self.trimmer)
+        self.slowest = SlowestReplicas(parts)
+        self.keeper = SnapshotKeeper(parts, self.copier, self.trimmer, self.slowest)
         self.source = SnapshotSource(parts, self.copier, self.trimmer, self.keeper)
         self.installer = Installer(parts, self.copier)
         self.loops = (self.keeper.run, self.source.run)

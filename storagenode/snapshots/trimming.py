@@ -11,8 +11,9 @@ A segment may be trimmed when all its entries are:
 - older than `log_keep_seconds`, within which a retried write is answered from its entry, unless the log is above three
   quarters of its bound.
 
-Followers do not know each other's progress, so only the first and last rules apply on them. While a log replica stands
-in for a silent one, every full replica keeps all its entries, up to half the log's bound.
+The followers of a large store learn from their leader what the others lack (`slowest`), and obey all three rules. Other
+followers skip the second. While a log replica stands in for a silent one, every full replica keeps all its entries, up
+to half the log's bound.
 
 A snapshot is taken when it frees more log than it costs. Each byte of the log pays for snapshots only once, so they add
 a constant to the bytes written for each byte put, whatever the size and number of the partitions. The log then stays
@@ -94,13 +95,24 @@ def first_needed(
         needed = min(needed, _received_through(hosted, sending) + 1)
     if keeps_for is not None and replica.membership.has_log_only and not replica.log_only and keeps_for(_ABSENT_NODE):
         return 0  # the replica for which a log replica stands in is no member, but may return and catch up
-    if keeps_for is None or replica.role != "leader":
+    if keeps_for is None:
         return needed
+    if replica.role != "leader":
+        lacked = replica.lacked if keeps_for(_ABSENT_NODE) else replica.lacked_by_live
+        return min(needed, _kept_for(hosted, lacked)) if lacked and hosted.store.is_large else needed
     for peer in [member.replica for member in replica.membership.members if member.replica != replica.replica]:
         match = replica.match_of(peer)
         if match is not None and peer not in replica.sending.installing_peers and keeps_for(hosted.node_of(peer)):
-            needed = min(needed, match + 1)
+            needed = min(needed, _kept_for(hosted, match + 1))
     return needed
+
+
+def _kept_for(hosted: HostedReplica, lacked: int) -> int:
+    """Return the first position to keep for a peer that lacks the entries from `lacked` on, if there are any.
+
+    An Append names the epoch of the entry before its own. After a restart, only that entry may tell it.
+    """
+    return lacked - 1 if lacked <= hosted.replica.last_position else lacked
 
 
 def _received_through(hosted: HostedReplica, sending: SentSnapshot) -> int:

@@ -30,7 +30,7 @@ from trizone.replication.quorum import reached_by_majority
 from trizone.replication.timing import Timing
 
 LIVE_PEER_TIMEOUT_S = 5.0
-"""Log replicas trim their logs without waiting for a peer that has been silent this long."""
+"""A peer that has been silent this long is not *live*: log replicas and half-full logs keep nothing for it."""
 
 
 class Leadership:
@@ -71,6 +71,7 @@ class Leadership:
         self._lease_until = NEVER
         self._majority_heard_at = NEVER  # when the latest beat that a majority confirmed was sent
         self._held = 0  # the position up to which log replicas may trim
+        self._lacked = self._lacked_by_live = 0  # as in `Append`
         self._is_full_replica = not membership.is_log_only(replica)
         self._has_log_only = membership.has_log_only
         self._progress = {
@@ -95,6 +96,8 @@ class Leadership:
         self._membership = membership
         self._has_log_only = membership.has_log_only
         self._lease_until = NEVER
+        if self._lacked:  # a new member may lack anything
+            self._lacked = self._lacked_by_live = 1
         self._progress = {
             member.replica: self._progress.get(member.replica) or Progress(next=self._log.last_position + 1)
             for member in membership.members
@@ -269,7 +272,18 @@ class Leadership:
         progress.record_sent(previous + len(entries))
         membership = self._history.at(previous) if progress.lowest else UNKNOWN
         return Append(
-            self.replica, peer, self.epoch, previous, epoch, entries, commit, progress.lowest, membership, self._held
+            self.replica,
+            peer,
+            self.epoch,
+            previous,
+            epoch,
+            entries,
+            commit,
+            progress.lowest,
+            membership,
+            self._held,
+            self._lacked,
+            self._lacked_by_live,
         )
 
     def record_reply(self, reply: AppendReply) -> bool:
@@ -322,6 +336,35 @@ class Leadership:
         for peer in log_replicas:
             self._progress[peer].needs_append = True
         return log_replicas
+
+    def begin_telling_lacked(self) -> None:
+        """Have all further Appends say what the slowest members lack: everything, until `renew_lacked` knows better."""
+        if not self._lacked:
+            self._set_lacked(1, 1)
+
+    def renew_lacked(self, now: float) -> list[int]:
+        """Find what the slowest members lack. Return the peers whom no Append has told the previous result."""
+        if not self._lacked:
+            return []
+        untold = [peer for peer, progress in self._progress.items() if not progress.knows_lacked]
+        for peer in untold:
+            self._progress[peer].needs_append = True
+        timeout_s = LIVE_PEER_TIMEOUT_S * self._timing.scale
+        lacked = lacked_by_live = self._log.last_position + 1
+        for peer, progress in self._progress.items():
+            # One that awaits a snapshot needs only what follows it, and this log keeps that.
+            first = max(progress.match + 1, self._log.first_position if progress.state == "installing" else 0)
+            lacked = min(lacked, first)
+            if now - max(self._confirmed_at(peer), self.elected_at) < timeout_s:
+                lacked_by_live = min(lacked_by_live, first)
+        self._set_lacked(lacked, lacked_by_live)
+        return untold
+
+    def _set_lacked(self, lacked: int, lacked_by_live: int) -> None:
+        if (lacked, lacked_by_live) != (self._lacked, self._lacked_by_live):
+            self._lacked, self._lacked_by_live = lacked, lacked_by_live
+            for progress in self._progress.values():
+                progress.knows_lacked = False
 
     @property
     def installing(self) -> tuple[int, ...]:

@@ -65,7 +65,8 @@ class Append(msgspec.Struct, frozen=True):
 
     `lowest`: the leader's log holds no earlier entries. A peer that rejects such an Append needs a snapshot that covers
     `previous_position`, where `membership` was in force. `held`: every live full replica has the log up to there, so a
-    log replica, which has no state, may trim it.
+    log replica, which has no state, may trim it. `lacked`, `lacked_by_live`: the first position that any member, and
+    any live one, is not known to have, or 0 if the leader does not tell. They only advise followers what to keep.
     """
 
     sender: int
@@ -78,6 +79,8 @@ class Append(msgspec.Struct, frozen=True):
     lowest: bool = False
     membership: Membership = UNKNOWN
     held: int = 0
+    lacked: int = 0
+    lacked_by_live: int = 0
 
 
 class AppendReply(msgspec.Struct, frozen=True):

@@ -37,7 +37,9 @@ class Progress:
     `Leadership.append_for` sets it when `next` is an entry that has been trimmed.
     """
     needs_append: bool = False
-    """Whether to send an Append soon, even without entries, so that a log replica learns what full members hold."""
+    """Whether to send an Append soon, even without entries, so that the peer learns how far it may trim."""
+    knows_lacked: bool = True
+    """Whether an Append was sent since `Append.lacked` last changed."""
 
     def is_paused(self) -> bool:
         """Return whether sending must wait for a probe's reply, a log read or a snapshot installation."""
@@ -46,7 +48,7 @@ class Progress:
 
     def record_sent(self, last: int) -> None:
         """Record that an Append was sent. `last` is its last entry's position or, if empty, its previous position."""
-        self.is_awaiting_reply = True
+        self.is_awaiting_reply = self.knows_lacked = True
         self.needs_append = False
         self.next = last + 1
 

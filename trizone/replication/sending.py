@@ -88,6 +88,19 @@ class Sending:
             transitions.wake(state, effects, state.leading.advance_held(state.durable, now))
         return transitions.finish(state, effects)
 
+    def begin_telling_lacked(self) -> None:
+        """On a leader, fill in `Append.lacked` until its epoch ends. The shell must then call `tell_lacked`."""
+        if self._state.leading is not None:
+            self._state.leading.begin_telling_lacked()
+
+    def tell_lacked(self, now: float) -> Effects:
+        """Renew `Append.lacked`, and send it to the peers that have had no Append since the last call changed it."""
+        state = self._state
+        effects = EffectsBuilder()
+        if state.leading is not None:
+            transitions.wake(state, effects, state.leading.renew_lacked(now))
+        return transitions.finish(state, effects)
+
     def step_append_reply(self, message: AppendReply, now: float, effects: EffectsBuilder) -> None:
         """Record a peer's progress, commit what a majority now has, and continue sending to the peer."""
         state = self._state

@@ -94,6 +94,8 @@ class State:
         """The commit position in the leader's latest append, even if that append was rejected."""
         self.held_by_peers = 0
         """On a log replica, the position up to which enough full replicas have the log, as the leader has said."""
+        self.lacked = self.lacked_by_live = 1
+        """As in the latest `Append`. From its start or its own election until the next one, anything may be lacked."""
         self.doubt = Doubt(doubt_seconds)
         self.is_contradicted = False
         """A leader's log differs in a committed entry, so a majority has lost data. No append is answered any more."""

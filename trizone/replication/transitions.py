@@ -46,6 +46,8 @@ def set_role(state: State, role: Role, epoch: int, leader: int, now: float, effe
     if epoch > state.epoch:
         # Only committed entries are certain to be in the new leader's log.
         state.matched = state.known_commit = state.commit
+    if role == "leader":
+        state.lacked = state.lacked_by_live = 1  # what its predecessor has told will be stale when it steps down
     if (role, epoch, leader) != (state.role, state.epoch, state.leader):
         effects.role_changed = True
         state.role, state.epoch, state.leader = role, epoch, leader

@@ -70,7 +70,7 @@ class AppendBatch(_message.Message):
     def __init__(self, sequence: _Optional[int] = ..., appends: _Optional[_Iterable[_Union[Append, _Mapping]]] = ...) -> None: ...
 
 class Append(_message.Message):
-    __slots__ = ("partition", "from_replica", "to_replica", "epoch", "previous_position", "previous_epoch", "commit", "entries", "lowest", "membership", "held")
+    __slots__ = ("partition", "from_replica", "to_replica", "epoch", "previous_position", "previous_epoch", "commit", "entries", "lowest", "membership", "held", "lacked", "lacked_by_live")
     PARTITION_FIELD_NUMBER: _ClassVar[int]
     FROM_REPLICA_FIELD_NUMBER: _ClassVar[int]
     TO_REPLICA_FIELD_NUMBER: _ClassVar[int]
@@ -82,6 +82,8 @@ class Append(_message.Message):
     LOWEST_FIELD_NUMBER: _ClassVar[int]
     MEMBERSHIP_FIELD_NUMBER: _ClassVar[int]
     HELD_FIELD_NUMBER: _ClassVar[int]
+    LACKED_FIELD_NUMBER: _ClassVar[int]
+    LACKED_BY_LIVE_FIELD_NUMBER: _ClassVar[int]
     partition: int
     from_replica: int
     to_replica: int
@@ -93,7 +95,9 @@ class Append(_message.Message):
     lowest: bool
     membership: bytes
     held: int
-    def __init__(self, partition: _Optional[int] = ..., from_replica: _Optional[int] = ..., to_replica: _Optional[int] = ..., epoch: _Optional[int] = ..., previous_position: _Optional[int] = ..., previous_epoch: _Optional[int] = ..., commit: _Optional[int] = ..., entries: _Optional[bytes] = ..., lowest: bool = ..., membership: _Optional[bytes] = ..., held: _Optional[int] = ...) -> None: ...
+    lacked: int
+    lacked_by_live: int
+    def __init__(self, partition: _Optional[int] = ..., from_replica: _Optional[int] = ..., to_replica: _Optional[int] = ..., epoch: _Optional[int] = ..., previous_position: _Optional[int] = ..., previous_epoch: _Optional[int] = ..., commit: _Optional[int] = ..., entries: _Optional[bytes] = ..., lowest: bool = ..., membership: _Optional[bytes] = ..., held: _Optional[int] = ..., lacked: _Optional[int] = ..., lacked_by_live: _Optional[int] = ...) -> None: ...
 
 class SnapshotRequest(_message.Message):
     __slots__ = ("cluster_id", "from_node", "to_node", "partition", "position", "manifest", "chunk", "commit", "commit_epoch", "damaged", "epoch", "only_if_serving", "pieces", "file")
