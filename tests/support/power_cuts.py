@@ -20,6 +20,7 @@ VERSIONS_MAX = 8
 class Inode:
     durable: bytes = b""
     later: list = field(default_factory=list)
+    is_damaged: bool = False
 
     def observe(self, path):
         self.later = [*self.later[-VERSIONS_MAX:], path.read_bytes()]
@@ -49,10 +50,12 @@ class WatchedFile:
     def write_at(self, offset, data):
         self._disk.before("write", self._path)
         self._file.write_at(offset, data)
+        self._disk.changed(self._path)
 
     def truncate(self, length):
         self._disk.before("truncate", self._path)
         self._file.truncate(length)
+        self._disk.changed(self._path)
 
     def write_back(self, _start, _end):
         """Nothing becomes durable."""
@@ -67,16 +70,21 @@ class WatchedFile:
         note_disk_wait("sync", self._path)
         self._disk.before("sync", self._path)
         self._inode.durable, self._inode.later = self._file.read_at(0, self._file.size()), []
+        self._disk.changed(self._path)
 
 
 class PowerCutDisk(LocalDisk):
-    """`stores` is the folder of the stores' folders. `before` is called before each change, and may raise."""
+    """`stores` is the folder of the stores' folders.
+
+    `before` is called before each change, and may raise. `changed` is called after it, and `lost` after damage.
+    """
 
     def __init__(self, stores):
         self._stores = Path(stores)
         self._inodes = {}
         self._durable_names = {}
         self.before = lambda _operation, _path: None
+        self.changed = self.lost = lambda _path: None
 
     def inode(self, path):
         return self._inodes.setdefault(Path(path), Inode())
@@ -88,6 +96,21 @@ class PowerCutDisk(LocalDisk):
         """LMDB has synced this file through its own descriptor."""
         inode = self.inode(path)
         inode.durable, inode.later = Path(path).read_bytes(), []
+
+    def note_damage(self, path):
+        """A test has damaged this file."""
+        self.inode(path).is_damaged = True
+        self.lost(Path(path))
+
+    def is_damaged(self, path):
+        return path in self._inodes and self._inodes[path].is_damaged
+
+    def durable(self, path):
+        """Return the synced content of a store's file, or None if a power cut could take the file."""
+        inode, folder = self._inodes.get(path), path.parent
+        if inode is None or folder.name not in self._durable_names.get(self._stores, ()):
+            return None
+        return inode.durable if self._durable_names.get(folder, {}).get(path.name) is inode else None
 
     def observe(self):
         """The kernel may write the files back as they are now."""
@@ -102,20 +125,25 @@ class PowerCutDisk(LocalDisk):
             self._unlink(target)
             self._inodes[Path(target)] = self._inodes.pop(Path(source), Inode())
         super().rename(source, target, **options)
+        self.changed(Path(source))
+        self.changed(Path(target))
 
     def remove(self, path):
         self.before("remove", Path(path))
         self._unlink(path)
         super().remove(path)
+        self.changed(Path(path))
 
     def remove_tree(self, path):
         self._forget(path)
         super().remove_tree(path)
+        self.changed(Path(path))
 
     def sync_directory(self, path):
         note_disk_wait("sync", path)
         self.before("sync_directory", Path(path))
         self._note_names(Path(path))
+        self.changed(Path(path))
 
     def _note_names(self, folder):
         names = {each.name: None if each.is_dir() else self.inode(each) for each in folder.iterdir()}
@@ -148,10 +176,13 @@ class PowerCutDisk(LocalDisk):
                 else:
                     path.write_bytes(inode.after_cut(random))
                     self.note_synced(path)
+                    self.inode(path).is_damaged = inode.is_damaged
             self._note_names(folder)
         if self._stores.exists():
             self._note_names(self._stores)
+        self.changed(self._stores)
 
     def wipe(self):
         shutil.rmtree(self._stores.parent, ignore_errors=True)
         self._inodes, self._durable_names = {}, {}
+        self.lost(self._stores)

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any, Final
 import lmdb
 
 from tests.simulation.checkers.replicas import replicas_of, topology_of
-from tests.simulation.harness.stores import first_item_keys
+from tests.simulation.harness.stores import first_item_keys, note_damage
 from tests.support.waiting import until
 from trizone.cluster.catalog.topology import PartitionState
 from trizone.storagenode.core.store_errors import StoreBroken
@@ -139,6 +139,7 @@ def _flip_bit_in(storm: Storm, store: LmdbStore) -> None:
     if not found:
         return
     key = storm.random.choice(found)
+    note_damage(store)
     with store._on_disk()._lmdb.begin(write=True) as writing:
         value = bytearray(writing.get(key) or b"?")
         value[storm.random.randrange(len(value))] ^= 1 << storm.random.randrange(8)

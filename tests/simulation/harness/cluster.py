@@ -20,6 +20,7 @@ from typing import Any
 
 from msgspec.structs import replace
 
+from tests.simulation.checkers.durability import Durability
 from tests.simulation.harness.agreed_log import AgreedLog
 from tests.simulation.harness.keys import SimulatedKeys
 from tests.simulation.harness.network import SimulatedNetwork, SimulatedTransport
@@ -28,6 +29,7 @@ from tests.simulation.harness.stores import OFTEN, WatchedStores, large_store_by
 from tests.simulation.harness.trace import Trace
 from tests.support.power_cuts import PowerCutDisk
 from tests.support.simulated.disk import SimulatedDisk
+from tests.support.simulated.loop_guard import fail_at_teardown
 from tests.support.simulated.machine import CutShort, SeededRandom, SimulatedClock, SimulatedExecutor, Slowness
 from tests.support.simulated.objects import MemoryObjectStorage
 from tests.support.simulated.process import Process, current_process
@@ -161,6 +163,7 @@ class NodeMember(Member):
         self.folder = folder
         self.memory_stores = MemoryStores()
         self.store_disk = None if folder is None else PowerCutDisk(folder / "partitions")
+        self.durability: Durability | None = None
         self.closed_cleanly = False
         self.disk_fails = False
         """Whether a failing disk is why this life may end with an error."""
@@ -186,6 +189,7 @@ class NodeMember(Member):
         )
 
     def _begin(self, process: Process, transport: SimulatedTransport) -> None:
+        self._watch_disks()
         self.executors = [
             SimulatedExecutor(Random(self._random.getrandbits(62)), slowness=slowness)
             for slowness in (self.log_slowness, self.store_slowness)
@@ -207,6 +211,18 @@ class NodeMember(Member):
         )
         self.node = StorageNode(self._settings, seams)
         process.start(self._live(self.node))
+
+    def _watch_disks(self) -> None:
+        """Check that the disks alone can rebuild all replicas. Other disks, or a damaged log, begin a new check."""
+        if self.store_disk is None or self._settings.ephemeral:
+            return
+        if self.durability is None or self.log_is_damaged or not self.durability.watches(self.disk, self.store_disk):
+            self.durability = Durability(self.disk, self.store_disk, self.folder / "partitions", self._lacks_base)
+
+    def _lacks_base(self, problem: str) -> None:
+        if self.durability is not None and self.durability.watches(self.disk, self.store_disk):
+            self._cluster.failed(self.name, AssertionError(problem))
+            fail_at_teardown(f"{self.name}: {problem}")
 
     async def _live(self, node: StorageNode) -> None:
         try:
@@ -337,6 +353,8 @@ class NodeMember(Member):
             else:
                 node.log.close()
         self.open_files.close()
+        if self.durability is not None:
+            self.durability.check_pages()
         if power_lost:
             self.lose_power()
 

@@ -7,6 +7,7 @@ from itertools import islice
 from math import inf
 from unittest.mock import patch
 
+from tests.support.power_cuts import PowerCutDisk
 from tests.support.simulated.loop_guard import note_disk_wait
 from trizone.dynamo import codec
 from trizone.storagenode.storage import deflated_rows, layout
@@ -70,6 +71,12 @@ class WatchedStores(LmdbStores):
 
         store.sync = watched  # type: ignore[method-assign]
         return store
+
+
+def note_damage(store: object) -> None:
+    """Tell the store's disk that a test damages its file, so that the replica need not keep a base."""
+    if isinstance(store, LmdbStore) and isinstance(store._disk, PowerCutDisk):
+        store._disk.note_damage(store._on_disk().file)
 
 
 def first_item_keys(store: LmdbStore, count: int) -> list[bytes]:

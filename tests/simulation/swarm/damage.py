@@ -39,6 +39,7 @@ def damage_page(storm: Storm, node: Member | None) -> None:
     path, damage = storm.random.choice(paths), storm.random.choice(PAGE_DAMAGES)
     storm.cluster.trace.note(f"{node.name} has damage in {path.relative_to(node.folder)}: {damage}")
     node.stores_are_damaged = True
+    node.store_disk.note_damage(path)
     with suppress(struct.error, OverflowError, RecursionError, FileNotFoundError):  # it holds no tree
         pages = Pages(path.read_bytes())
         if pages.rows and storm.random.random() < 0.3:
@@ -82,6 +83,7 @@ async def damaged_checkpoint(storm: Storm) -> None:
     for record in sorted(node.folder.glob("partitions/*/checkpoint")) if node.down else ():
         if content := bytearray(record.read_bytes()):
             content[storm.random.randrange(len(content))] ^= 1 << storm.random.randrange(8)
+            node.store_disk.note_damage(record)
             put_back(record, content)
 
 

@@ -30,6 +30,7 @@ class _Inode:
     unsynced: list[tuple[int, bytes]] = field(default_factory=list)
     """Writes in order; a length change is a write of nothing at the new length."""
     truncated: bool = False
+    is_damaged: bool = False
 
 
 _Names: TypeAlias = dict[str, "_Inode | None"]
@@ -107,6 +108,7 @@ class SimulatedFile:
         for offset, data in inode.unsynced:
             _put(inode.durable, offset, data)
         inode.unsynced.clear()
+        self._disk.changed(self._path)
 
     def size(self) -> int:
         """Length in bytes."""
@@ -119,6 +121,7 @@ class SimulatedFile:
         if length < len(self._inode.data):
             del self._inode.data[length:]
             self._inode.truncated = True
+            self._disk.changed(self._path)
         else:
             self._write(length, b"")
 
@@ -149,6 +152,8 @@ class SimulatedDisk:
     def __init__(self, *, capacity: int | None = None) -> None:
         self.capacity = capacity
         self.fault: Fault | None = None
+        self.changed: Callable[[str], None] = lambda _path: None
+        """Called after each operation that changes what a power cut could leave of a path; "" stands for all."""
         self.generation = 0
         self.syncs = 0
         self.mounts = 1
@@ -226,6 +231,7 @@ class SimulatedDisk:
         for change in self._unsynced_names[: last + 1]:
             change.apply(self._durable_names)
         del self._unsynced_names[: last + 1]
+        self.changed("")
 
     def free(self, path: str) -> int:  # noqa: ARG002
         """Bytes that are left of the capacity."""
@@ -263,6 +269,7 @@ class SimulatedDisk:
             inode.unsynced.clear()
             inode.truncated = False
             inode.data = bytearray(inode.durable)
+        self.changed("")
 
     def flip_bit(self, path: str, offset: int, bit: int = 0) -> None:
         """Let the platter decay."""
@@ -271,6 +278,19 @@ class SimulatedDisk:
         inode.data[offset] ^= 1 << bit
         if offset < len(inode.durable):
             inode.durable[offset] ^= 1 << bit
+        inode.is_damaged = True
+        self.changed(path)
+
+    def durable(self, path: str) -> bytearray | None:
+        """Return a file's synced content, which must not be changed. None if a power cut could take the file."""
+        inode = self._names.get(path)
+        if inode is None or inode.truncated or self._durable_names.get(path) is not inode:
+            return None
+        return inode.durable
+
+    def is_damaged(self, path: str) -> bool:
+        """Whether a bit of this file has flipped."""
+        return (inode := self._names.get(path)) is not None and inode.is_damaged
 
     def files(self) -> Sequence[str]:
         """The paths of all files, sorted."""
@@ -311,6 +331,7 @@ class SimulatedDisk:
         change = _Change(added, removed or set())
         change.apply(self._names)
         self._unsynced_names.append(change)
+        self.changed("")
 
 
 def _normal(path: str) -> str:

@@ -44,6 +44,11 @@ def note_disk_wait(operation, path):
     if ALLOWED.keys().isdisjoint(callers):
         problem = f"the event loop waits for the {operation} of {path}, in {' < '.join(callers[:10])}"
         process.failed(process.name, AssertionError(problem))
-        if errors_file := os.environ.get(ERRORS_FILE_VARIABLE):  # for tests that do not ask for failures
-            with Path(errors_file).open("a") as file:
-                print(problem, file=file)
+        fail_at_teardown(problem)
+
+
+def fail_at_teardown(problem):
+    """Fail the running test, even if it never asks its cluster for failures."""
+    if errors_file := os.environ.get(ERRORS_FILE_VARIABLE):
+        with Path(errors_file).open("a") as file:
+            print(problem, file=file)
