@@ -1,7 +1,7 @@
 """Schedules when replicas apply committed entries.
 
-A write is acknowledged once a majority has logged it, and a read first applies all acknowledged writes. Entries can
-therefore accumulate and share one store transaction.
+A write is acknowledged once a majority has logged it, and a read first applies the acknowledged writes that it needs.
+Entries can therefore accumulate and share one store transaction.
 
 A replica that calls `later` is *gathering*. Every `GATHER_SECONDS`, a *pass* moves some gathering replicas to those
 *waiting*, which `run` applies. `soon` skips the gathering. A replica that `feeds_readers` is a leader whose applied
@@ -11,7 +11,7 @@ writes go on to indexes, other regions or the archive.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from itertools import islice
 from typing import TYPE_CHECKING, Final
 
@@ -30,6 +30,13 @@ Larger batches share more pages, and a transaction's lock that is set and remove
 store. Turns keep the pause of each pass short. A leader that feeds readers applies in every pass, which bounds the lag
 of its indexes.
 """
+LATE_PASSES: Final = 50
+"""How much longer than `PASSES_MAX` the few entries of a large store may wait, which makes 3 s.
+
+Such a store keeps a checkpoint, so each transaction sends about 11 pages to the disk besides those of its items.
+"""
+LATE_BYTES_MAX, LATE_ENTRY_BYTES = 4 << 20, 1 << 10
+"""Bounds those entries on the whole node. Each counts with the second size besides its payload."""
 BACKLOG: Final = 32
 """While more replicas than this wait, each step of `run` also applies this many urgent ones, such as new leaders."""
 
@@ -86,7 +93,7 @@ class Applier:
         may_defer = self._has_ample_space()
         due = [
             (hosted, last_pass)
-            for hosted, last_pass in self._gathering.items()
+            for hosted, last_pass in (self._not_late() if may_defer else self._gathering.items())
             if not (may_defer and last_pass > self._passes and _awaits_turn(hosted, tick))
         ]
         for rank, (hosted, last_pass) in enumerate(due):
@@ -96,6 +103,18 @@ class Applier:
                 self._waiting[hosted] = None
         self._wanted.set()
         self._arm()
+
+    def _not_late(self) -> Iterator[tuple[HostedReplica, int]]:
+        """Yield the gathering replicas and their last passes, except those of large stores that wait for longer."""
+        room = LATE_BYTES_MAX
+        for hosted, last_pass in self._gathering.items():
+            queue = hosted.applying
+            if self._passes < last_pass + LATE_PASSES and hosted.may_apply_late and queue.entries and queue.is_small:
+                size = queue.size + LATE_ENTRY_BYTES * len(queue.entries)
+                if size <= room:
+                    room -= size
+                    continue
+            yield hosted, last_pass
 
     def _apply(self, hosted: HostedReplica) -> None:
         del self._waiting[hosted]

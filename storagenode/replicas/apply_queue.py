@@ -1,7 +1,8 @@
 """The committed entries of one replica that its store does not have yet.
 
 `HostedReplica` appends to `entries` as they commit. `applier.py` later calls `apply_slice`, which applies a *slice*: a
-part small enough not to block the event loop for long. A read calls `flush`, which applies them all.
+part small enough not to block the event loop for long. A read calls `flush_for`, which applies them all, unless
+the store is large and none of them can affect that read.
 """
 
 from __future__ import annotations
@@ -13,8 +14,10 @@ from enum import Enum, auto
 from itertools import accumulate
 from operator import attrgetter
 
+from trizone.cluster.wire import storage_pb2
 from trizone.replication.messages import Entry
 from trizone.storagenode.core.store_errors import DAMAGE, StoreFull
+from trizone.storagenode.replicas.waiting_rows import WaitingRows, is_confined
 from trizone.storagenode.state.commands.blocks import is_block
 from trizone.storagenode.storage.store import Store, WriteBatch
 
@@ -47,6 +50,7 @@ class ApplyQueue:
         "_applied",
         "_apply",
         "_failed",
+        "_rows",
         "_store",
         "entries",
         "gatherers",
@@ -70,6 +74,7 @@ class ApplyQueue:
         self._applied = applied
         self._failed = failed
         self.entries: list[Entry] = []
+        self._rows: WaitingRows | None = None  # of `entries`, from the first read that asks
         self.held: list[Entry] = []
         """Later entries, which wait for their pages (`cold_commits.py`). Their writes have not been answered."""
         self.mirrors: list[Callable[[WriteBatch], Awaitable[None]]] = []
@@ -97,6 +102,26 @@ class ApplyQueue:
         """Whether a store transaction's fixed cost would be a large part of applying these entries."""
         return len(self.entries) < SMALL_ENTRIES and self.size < SMALL_BYTES
 
+    @property
+    def is_confined(self) -> bool:
+        """Whether the entries change only the items that they name, so that nothing but reads waits for them."""
+        return all(map(is_confined, self.entries))
+
+    @property
+    def readable(self) -> int:
+        """The position up to which a read sees the log after `flush_for`."""
+        return self.entries[-1].position if self.entries and not self.paused else self._store.applied().position
+
+    def flush_for(self, request: storage_pb2.Request | None) -> bool:
+        """Apply the entries before a read; None stands for one of the whole store. Return True if it needs none."""
+        if request is not None and self._store.is_known_large and not self.paused:
+            rows = self._rows = self._rows or WaitingRows()
+            rows.follow(self.entries, self._store.keys)
+            if not rows.affect(request):
+                return True
+        self.flush()
+        return False
+
     def hold(self, entries: Sequence[Entry]) -> None:
         """Keep committed entries that are not to be applied yet."""
         self.held += entries
@@ -111,12 +136,13 @@ class ApplyQueue:
         """Apply the entries, or the first `count` of them, unless the queue is paused."""
         if not self.entries or self.paused:
             return
-        entries, self.entries = self.entries[:count], self.entries[count:]
+        entries, self.entries, self._rows = self.entries[:count], self.entries[count:], None
         try:
             self._apply(entries)
         except Exception as error:
             applied = self._store.applied().position
             self.entries = [entry for entry in entries if entry.position > applied] + self.entries
+            self._rows = None
             self.fail(error)
         if entries[0].position <= (position := self._store.applied().position):
             self._applied(position)
@@ -146,7 +172,7 @@ class ApplyQueue:
 
     def clear(self) -> None:
         """Discard the entries. They will be reloaded from the log."""
-        self.entries, self.held = [], []
+        self.entries, self.held, self._rows = [], [], None
         self.paused, self.refusal = False, None
 
     def detach(self) -> None:

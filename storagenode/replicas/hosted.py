@@ -21,7 +21,7 @@ from weakref import WeakSet, proxy
 
 from trizone.cluster.key_range import ALL_KEYS, KeyRange
 from trizone.cluster.runtime.executor import BlockingExecutor
-from trizone.cluster.wire import common_pb2
+from trizone.cluster.wire import common_pb2, storage_pb2
 from trizone.dynamo.codec import CorruptItem
 from trizone.dynamo.regions import is_global
 from trizone.dynamo.table import Table
@@ -54,6 +54,7 @@ from trizone.storagenode.replicas.replacing.state import StoreState
 from trizone.storagenode.replicas.split_progress import SplitProgress
 from trizone.storagenode.replicas.states import FORBIDDEN_BY, ReplicaState, StorePurpose, core_states, health_states
 from trizone.storagenode.replicas.use import ReplicaUse
+from trizone.storagenode.state.changes.readers import ARCHIVE_READER
 from trizone.storagenode.state.commands.encrypted import is_encrypted, may_show_items
 from trizone.storagenode.state.lineage import is_seal
 from trizone.storagenode.state.locked import LockedMachine, committed_seal, halted_machine
@@ -177,13 +178,15 @@ class HostedReplica:
             return refusal
         return self.refusal(Refusal.NOT_READY if self.replica.role == "leader" else Refusal.NOT_LEADER)
 
-    def may_read(self) -> bool:
-        """Apply the committed entries, and return whether a strong read may be served.
+    def may_read(self, request: storage_pb2.Request | None = None) -> bool:
+        """Apply the committed entries that a strong read needs, by default all, and return whether it may be served.
 
-        It may if no other replica can lead and the store has every answered write.
+        It may if no other replica can lead and the store has every answered write that can affect the read.
         """
-        self.applying.flush()
-        is_current = self.answers.released_up_to <= self.partition.applied.position
+        if self.applying.entries and self.applying.flush_for(request):
+            is_current = self.answers.released_up_to <= self.applying.readable
+        else:
+            is_current = self.answers.released_up_to <= self.partition.applied.position
         return is_current and self.may_serve and self.replica.may_read(self._context.clock.boottime())
 
     def holds_lease(self) -> bool:
@@ -516,6 +519,8 @@ class HostedReplica:
 
     def _cannot_apply(self, error: Exception) -> None:
         """Handle a failed write to the store: repair damage, wait for space, or halt."""
+        if self.store.is_known_large:  # reads have counted on entries that may have waited for seconds
+            self.freshness = Freshness()
         if isinstance(error, DAMAGE):
             self.events.damaged(self, Damage.STORE, f"its store cannot be written ({error})")
         elif isinstance(error, StoreFull):
@@ -604,6 +609,16 @@ class HostedReplica:
     def feeds_readers(self) -> bool:
         """Whether this replica leads, and an index, a region or the archive follows its changes."""
         return self.replica.role == "leader" and bool(self.partition.readers.positions)
+
+    @property
+    def may_apply_late(self) -> bool:
+        """Whether the store is large, and only reads wait for its queued entries. Those apply what they need."""
+        if not (self.store.is_known_large and self.may_serve) or self.partition.observers or self.partition.split:
+            return False
+        if self.feeds_readers and self.partition.readers.positions.keys() != {ARCHIVE_READER}:  # the archive asks
+            return False
+        # A replica that catches up loads more of its log only once it has applied the last part.
+        return self.replica.applying + 1 >= self.replica.log.memory_first and self.applying.is_confined
 
     @property
     def owns_keys(self) -> bool:

@@ -14,7 +14,7 @@ from contextlib import asynccontextmanager, nullcontext
 from functools import partial
 from typing import Final, TypeVar
 
-from trizone.cluster.runtime.ballast import NODE_BALLAST_BYTES_MAX, PIECES, Ballast, node_ballast_bytes
+from trizone.cluster.runtime.ballast import PIECES, Ballast, node_ballast_bytes
 from trizone.cluster.runtime.clock import Clock, may_delete_by_age
 from trizone.cluster.runtime.disk import Disk, Volume
 from trizone.cluster.runtime.executor import BlockingExecutor
@@ -76,8 +76,8 @@ class DiskSpace:
         return self.short or self.free - self._settings.disk_reserve_bytes < AMPLE_BYTES
 
     def is_ample(self) -> bool:
-        """Whether the disk is far from full, and has the largest ballast in case another program fills it at once."""
-        return not self.is_low and self.ballast.held >= NODE_BALLAST_BYTES_MAX
+        """Whether the disk is far from full, and has its whole ballast in case another program fills it at once."""
+        return not self.is_low and self.ballast.held >= self.ballast.size
 
     def measure(self, *, log_is_short: bool) -> None:
         """Update `free` and `short`, and log a change of `short`."""

@@ -139,6 +139,11 @@ class LmdbStore:
     def is_large(self, is_large: bool) -> None:
         self._is_large = is_large
 
+    @property
+    def is_known_large(self) -> bool:
+        """What `is_large` has last found."""
+        return self._is_large
+
     def get(self, key: bytes) -> bytes | None:
         """Return an item's stored bytes by its row key, or None."""
         if self.encrypted:

@@ -50,6 +50,11 @@ class MemoryStore:
         self._size = 0
         self.keys, self.encrypted = ReplicaKeys(), False
 
+    @property
+    def is_known_large(self) -> bool:
+        """Whether a test has declared it large."""
+        return self.is_large
+
     def get(self, key: bytes) -> bytes | None:
         """An item's stored bytes by its row key."""
         return self.row(layout.ITEM + key)

@@ -196,6 +196,11 @@ class Store(StoreRows, Protocol):
     Set it for an empty store that a large one is about to fill. Reading it is cheap, and raises nothing.
     """
 
+    @property
+    def is_known_large(self) -> bool:
+        """What `is_large` has last found, for the path of requests. Writes keep it nearly current."""
+        ...
+
     def begin_walk(self, *, frozen: bool = False) -> RowWalk:
         """Start a sliced walk over all rows, as they are now if `frozen`. Replacing or closing the store voids it."""
         ...

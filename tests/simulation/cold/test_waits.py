@@ -187,7 +187,8 @@ async def compact_beside_writes(world, leader, is_over):
     """Start a compaction of the leader's store, write until `is_over(compaction)`, and return whether that came."""
     compaction = leader.process.start(leader.node.snapshots.copier.take(replica(leader), lambda _: True))
     writing = asyncio.ensure_future(world.write(100, at_once=2))
-    await until(lambda: is_over(compaction) or writing.done(), 60, step=0.01)
+    flush = replica(leader).applying.flush  # as reads would, so that the store gets ahead of its copy
+    await until(lambda: flush() or is_over(compaction) or writing.done(), 60, step=0.01)
     writing.cancel()
     return is_over(compaction)
 

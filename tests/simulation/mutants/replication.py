@@ -34,6 +34,7 @@ from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.links import PeerLink
 from trizone.storagenode.replicas.peers import Peers, replica_on
 from trizone.storagenode.replicas.proposals import Proposals
+from trizone.storagenode.replicas.waiting_rows import WaitingRows
 from trizone.storagenode.serving.dispatch import Dispatcher
 from trizone.storagenode.serving.writes import WriteHandler
 from trizone.storagenode.state.partition import Answer, Decision, PartitionMachine
@@ -337,7 +338,7 @@ def read_unapplied_state() -> Iterator[None]:
 def read_what_is_applied_so_far() -> Iterator[None]:
     """Reads do not look for writes that were answered before they were applied."""
     no_flush = replaced(ApplyQueue, "flush", lambda *_: None).checked()
-    lease_suffices = replaced(HostedReplica, "may_read", lambda hosted: hosted.holds_lease()).checked()
+    lease_suffices = replaced(HostedReplica, "may_read", lambda hosted, *_: hosted.holds_lease()).checked()
 
     def make(original: Any) -> Any:
         def handle(self: Dispatcher, hosted: HostedReplica, responder: Responder) -> bool:
@@ -348,6 +349,24 @@ def read_what_is_applied_so_far() -> Iterator[None]:
         return handle
 
     with wrapped(Dispatcher, "handle", make):
+        yield
+
+
+@mutant(WRONG_ANSWER, {"slow machine": 1.0})
+def get_past_a_waiting_write() -> Iterator[None]:
+    """A large store does not find the key of a get among those of its waiting writes."""
+    with replaced(WaitingRows, "_has_key", lambda *_: False):
+        yield
+
+
+@mutant(WRONG_ANSWER, {"slow machine": 1.0})
+def query_past_a_waiting_write() -> Iterator[None]:
+    """A large store compares its waiting writes only with the first key of a query."""
+
+    def make(original: Any) -> Any:
+        return lambda rows, start, _end: original(rows, start, start + b"\0")
+
+    with wrapped(WaitingRows, "_has_key_in", make):
         yield
 
 

@@ -97,6 +97,7 @@ def run_case(seed, damage=None):
             await third.crash()
         await counters.add(random.choice(KEYS))
         await asyncio.sleep(1)
+        hosted.applying.flush()
         newest = newest_row(hosted, rows)
         if is_stopped or damage.startswith("file"):
             await victim.crash()

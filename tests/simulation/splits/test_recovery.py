@@ -121,8 +121,9 @@ def test_a_preferred_leader_takes_over_only_when_it_has_derived_its_state(monkey
 def test_a_split_waits_for_disk_space_and_names_the_node():
     async def story(made):
         parent = await filled(made)
+        await made.settle()
         tight = follower_node(made, parent)
-        tight.disk.fill(tight.node.settings.disk_reserve_bytes + 100_000)
+        tight.disk.fill(tight.node.settings.disk_reserve_bytes + tight.hosted_all()[0].store.space().live)
         assert await until(lambda: tight.node.space.free < 1 << 39, step=0.002), describe(made.cluster)
         await order(made, parent)
         assert await until(lambda: leader(made, parent).splitting.report, step=0.002), describe(made.cluster)

@@ -78,6 +78,7 @@ def test_an_older_store_is_compacted_once_and_a_rebuild_keeps_its_rows_deflated(
     async def story(made):
         await made.start()
         await made.write(100, keys=100)
+        await made.settle()
         await restart_with(made, compress_large_stores=True)
         before = replica(made, "node-a").store.space().file
         await made.write(1, keys=100)

@@ -21,9 +21,13 @@ class Freshness:
         # A busy follower is always a little behind. It was level at this time once it has applied this position.
         self._awaited: tuple[float, int] | None = None
 
-    def level_at(self, state: State, now: float) -> float:
-        """Return the latest time at which the replica is known to have been level, or `NEVER`."""
-        if self._awaited is not None and state.applied >= self._awaited[1]:
+    def level_at(self, state: State, now: float, readable: int = 0) -> float:
+        """Return the latest time at which the replica is known to have been level, or `NEVER`.
+
+        Entries up to `readable` count as applied, since the host applies them before any read that they affect.
+        """
+        readable = max(readable, state.applied)
+        if self._awaited is not None and readable >= self._awaited[1]:
             self._level_at = max(self._level_at, self._awaited[0])
             self._awaited = None
         # The last contact with a leader: a heartbeat that this node answered, or the moment it began to follow.
@@ -36,7 +40,7 @@ class Freshness:
         if state.leading is not None and state.applied >= state.leading.first_of_epoch:
             # Also without a lease: after a short stall, only the leader has a client's latest write.
             self._level_at = max(self._level_at, state.leading.confirmed_at(now))
-        elif state.applied >= committed:
+        elif readable >= committed:
             self._level_at = max(self._level_at, heard_at)
         elif self._awaited is None:
             self._awaited = heard_at, committed

@@ -141,11 +141,11 @@ async def test_a_failed_start_blames_the_disk_only_for_its_own_errors(number, ad
     [
         (2 << 30, 64 << 20, False, True),
         (1 << 30, 64 << 20, False, False),
-        (2 << 30, 4 << 20, False, False),
+        (2 << 30, 4 << 20, False, True),
         (2 << 30, 64 << 20, True, False),
     ],
 )
-async def test_space_is_ample_with_a_gibibyte_to_spare_and_the_largest_ballast(
+async def test_space_is_ample_with_a_gibibyte_to_spare_and_the_whole_ballast(
     capacity, segment_bytes, log_is_short, ample
 ):
     disk = SimulatedDisk(capacity=capacity)
@@ -155,6 +155,8 @@ async def test_space_is_ample_with_a_gibibyte_to_spare_and_the_largest_ballast(
     space.ballast.fill()
     space.measure(log_is_short=log_is_short)
     assert space.is_ample() == ample
+    space.ballast.held -= 1
+    assert not space.is_ample()
 
 
 @in_virtual_time
