@@ -1,23 +1,34 @@
 """Decides which stores to compact. An LMDB file never shrinks, so `copier` builds a new one from a snapshot.
 
 A store that is being written is compacted once it is mostly empty. One that *rests*, which means that it has had no
-writes for a while, is also compacted if it is *sparse*: much larger than its snapshot suggests. Random inserts leave
+writes for a while, is also compacted if it is *sparse*: much larger than a compact file would be. Random inserts leave
 pages half full, and deletes log too little to cause a snapshot. The loop in `keeper.py` calls `Compactor.compact`.
+
+A small store's snapshot tells its compact size. A large one has none, so a sample of its leaves is read
+(`storage/compact_size.py`). If writes keep undoing its compactions, it must rest ever longer for the next one.
 """
 
 from __future__ import annotations
 
+import logging
 from collections.abc import Callable
+from contextlib import closing
 from dataclasses import dataclass, field
 from functools import partial
-from typing import Final
+from math import inf
+from typing import Final, NamedTuple
 
 from trizone.dynamo.backoff import Backoff
+from trizone.storagenode.core.store_errors import DAMAGE
+from trizone.storagenode.replicas.containment import containing
 from trizone.storagenode.replicas.hosted import HostedReplica
+from trizone.storagenode.replicas.incidents import ReplicaWork
 from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.replicas.states import StorePurpose
 from trizone.storagenode.snapshots.copier import SnapshotCopier, is_wasteful
+from trizone.storagenode.storage.lmdb_store import LmdbStore
 from trizone.storagenode.storage.snapshot_folder import Snapshot
+from trizone.storagenode.storage.store import StoreError
 
 COMPACT_INTERVAL_S: Final = 10.0
 """How often to search for such stores."""
@@ -29,6 +40,58 @@ SPARSE_BYTES: Final = 512 << 10
 """A sparse store exceeds its estimated compact size by both this factor and this many bytes."""
 EXPANSION: Final = 1.25
 """The size of a compact file per byte of its snapshot until one is measured: that of 1 KB items."""
+SAMPLE_CHANGE: Final = 0.05
+"""A large store is sampled again once one of its sizes has changed by this share."""
+EXTRA_RESTS_S: Final = (0.0, 0.0, 60.0, 240.0, 900.0, 3600.0)
+"""How much longer a large store must rest, by the number of its compactions in a row."""
+STREAK_S: Final = 86_400.0
+STREAK_SHARE: Final = 0.75
+"""That count begins anew after so long without a compaction, or when the store's content falls below this share."""
+
+_log = logging.getLogger(__name__)
+
+
+class _Sizes(NamedTuple):
+    """The bytes of a store's file, of its pages in use, and of its items."""
+
+    file: int = 0
+    live: int = 0
+    items: int = 0
+
+    def is_near(self, other: _Sizes) -> bool:
+        return all(abs(own - others) <= SAMPLE_CHANGE * others for own, others in zip(self, other, strict=True))
+
+
+@dataclass(slots=True)
+class _Large:
+    """What is known of a large store."""
+
+    position: int = -1
+    written_at: float = 0.0
+    """When its log was first seen to end at `position`."""
+    sampled: _Sizes = _Sizes()  # noqa: RUF009
+    compact_bytes: int = 0
+    """The estimate from when it had the sizes `sampled`."""
+    streak: int = 0
+    compacted: _Sizes = _Sizes()  # noqa: RUF009
+    compacted_at: float = -inf
+
+    def has_waited(self, position: int, sizes: _Sizes, now: float) -> bool:
+        """Note the store's present state, and return whether it has rested as long as earlier compactions demand."""
+        if position != self.position:
+            self.position, self.written_at = position, now
+        has_shrunk = (
+            sizes.live < STREAK_SHARE * self.compacted.live or sizes.items < STREAK_SHARE * self.compacted.items
+        )
+        if has_shrunk or now - self.compacted_at > STREAK_S:
+            self.streak = 0
+        return now - self.written_at >= EXTRA_RESTS_S[min(self.streak, len(EXTRA_RESTS_S) - 1)]
+
+    def note_compaction(self, sizes: _Sizes, now: float) -> None:
+        """Record the result of a compaction, which is also the best estimate."""
+        self.streak, self.compacted_at = self.streak + 1, now
+        self.sampled = self.compacted = sizes
+        self.compact_bytes = sizes.live
 
 
 @dataclass(slots=True)
@@ -40,6 +103,7 @@ class _Known:
     """The size of its items when that snapshot was first seen."""
     retry_at: float = 0.0
     backoff: Backoff = field(default_factory=partial(Backoff, RETRY_INTERVAL_S, RETRY_INTERVAL_MAX_S))
+    large: _Large | None = None
 
 
 class Compactor:
@@ -49,6 +113,8 @@ class Compactor:
         self._clock = parts.clock
         self._replicas = parts.replicas
         self._folder = parts.folder
+        self._executor = parts.executor
+        self._space = parts.space
         self._copier = copier
         self._rests = rests
         self._known: dict[int, _Known] = parts.replicas.notes()
@@ -61,7 +127,10 @@ class Compactor:
         for hosted in filter(_may_compact, self._replicas):
             if (known := self._known.get(hosted.partition_id)) is None:
                 known = self._known[hosted.partition_id] = _Known()
-            if not self._can_shrink(hosted, known):
+            if hosted.store.space().file > SPARSE_BYTES and hosted.store.is_large:
+                if await self._tend_large(hosted, known) and until():
+                    return
+            elif not self._can_shrink(hosted, known):
                 if known.retry_at:  # forget earlier failures
                     known.retry_at, known.backoff = 0.0, _Known().backoff
             elif known.retry_at <= self._clock.boottime() and (self._rests(hosted) or is_wasteful(hosted.store)):
@@ -79,6 +148,41 @@ class Compactor:
         if _may_compact(hosted) and self._can_shrink(hosted, known):
             known.retry_at = self._clock.boottime() + known.backoff.next()
 
+    async def _tend_large(self, hosted: HostedReplica, known: _Known) -> bool:
+        """Sample and compact a large store, as far as either is due. Return whether that may have taken time."""
+        large = known.large = known.large or _Large()
+        now, sizes = self._clock.boottime(), _sizes_of(hosted)
+        has_waited = large.has_waited(hosted.replica.last_position, sizes, now)
+        if now < known.retry_at or not (has_waited or self._space.short):
+            return False
+        if not is_wasteful(hosted.store):
+            if not self._rests(hosted):
+                return False
+            if is_outdated := not sizes.is_near(large.sampled):
+                large.sampled, large.compact_bytes = sizes, await self._sample(hosted) or sizes.file
+            if not (_exceeds(sizes.file, large.compact_bytes) and _may_compact(hosted)):
+                return is_outdated
+        compacted = self._copier.compacted
+        await self._copier.take(hosted, lambda _: True)
+        if self._copier.compacted == compacted:
+            known.retry_at = self._clock.boottime() + known.backoff.next()
+        elif _may_compact(hosted):
+            known.backoff = _Known().backoff
+            large.note_compaction(_sizes_of(hosted), self._clock.boottime())
+        return True
+
+    async def _sample(self, hosted: HostedReplica) -> int | None:
+        """Return a large store's estimated compact size, or None after an error. Damage is left to the scrub."""
+        store = hosted.store
+        assert isinstance(store, LmdbStore), "no other store is large"
+        with containing(hosted, ReplicaWork.SNAPSHOT):
+            try:
+                with closing(store.pin()) as pinned:
+                    return await self._executor.run(partial(pinned.compact_bytes, store.conversion()))
+            except (OSError, StoreError, *DAMAGE) as error:
+                _log.info("the compact size of partition %d cannot be estimated: %s", hosted.partition_id, error)
+        return None
+
     def _can_shrink(self, hosted: HostedReplica, known: _Known) -> bool:
         snapshot = self._newest(hosted)
         return (snapshot is not None and self._is_sparse(hosted, known, snapshot)) or is_wasteful(hosted.store)
@@ -90,10 +194,19 @@ class Compactor:
             known.snapshot_position, known.item_bytes = snapshot.position, item_bytes
         expansion = self._copier.expansions.get(hosted.partition_id, EXPANSION)
         compact = expansion * snapshot.manifest.content_bytes * (item_bytes + 1) / (known.item_bytes + 1)
-        return hosted.store.space().file > max(SPARSE_FACTOR * compact, compact + SPARSE_BYTES)
+        return _exceeds(hosted.store.space().file, compact)
 
     def _newest(self, hosted: HostedReplica) -> Snapshot | None:
         return self._folder.newest(hosted.partition_id, hosted.replica.replica)
+
+
+def _exceeds(file_bytes: int, compact_bytes: float) -> bool:
+    return file_bytes > max(SPARSE_FACTOR * compact_bytes, compact_bytes + SPARSE_BYTES)
+
+
+def _sizes_of(hosted: HostedReplica) -> _Sizes:
+    space = hosted.store.space()
+    return _Sizes(space.file, space.live, hosted.partition.applied.size)
 
 
 def _may_compact(hosted: HostedReplica) -> bool:

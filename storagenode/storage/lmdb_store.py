@@ -39,7 +39,7 @@ from trizone.storagenode.storage.integrity.verified_reads import (
     rows_from,
 )
 from trizone.storagenode.storage.large_stores import LargeStores
-from trizone.storagenode.storage.lmdb_copy import LmdbCopy
+from trizone.storagenode.storage.lmdb_copy import Convert, LmdbCopy
 from trizone.storagenode.storage.lmdb_environment import Environment
 from trizone.storagenode.storage.lmdb_walks import WalkReader, new_walk
 from trizone.storagenode.storage.map_size import FIRST_MAP_BYTES
@@ -402,14 +402,18 @@ class LmdbStore:
     def copy(self, *, packed: bool = False) -> LmdbCopy:
         """Start a point-in-time copy. Its read transaction lasts until it is closed, so the file may grow meanwhile.
 
-        The packed copy of a large store has its plain rows deflated, if they can be encrypted again.
+        A packed copy has its rows in the form of `conversion`.
         """
-        convert = None
-        if packed and self._deflates() and self.keys.can_rewrite(self.row(layout.ENCRYPTION_KEY)):
-            keys = copy.copy(self.keys) if self.encrypted else None  # a copy that has begun keeps its cipher
-            convert = RowForm(keys, inflates=True, deflates=True).deflated_copy
+        convert = self.conversion() if packed else None
         applied = layout.decode_applied(self.row(layout.APPLIED_KEY))
         return self._on_disk().copy(applied, packed=packed, convert=convert)
+
+    def conversion(self) -> Convert | None:
+        """Return the function that deflates the plain rows of a large store, if they can be encrypted again."""
+        if not (self._deflates() and self.keys.can_rewrite(self.row(layout.ENCRYPTION_KEY))):
+            return None
+        keys = copy.copy(self.keys) if self.encrypted else None  # a copy that has begun keeps its cipher
+        return RowForm(keys, inflates=True, deflates=True).deflated_copy
 
     def pin(self) -> PinnedFile:
         """Pin the present state of the file, so that it can be sent as it lies there."""

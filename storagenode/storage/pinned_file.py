@@ -21,7 +21,9 @@ from trizone.dynamo.checksum import crc32
 from trizone.storagenode.core.store_errors import ReadInterrupted, StoreBroken
 from trizone.storagenode.storage.checkpoints.keeping import PinnedState
 from trizone.storagenode.storage.checkpoints.pages import meta_pages, read_meta
+from trizone.storagenode.storage.compact_size import compact_bytes
 from trizone.storagenode.storage.file_pieces import as_broken, encode_piece
+from trizone.storagenode.storage.lmdb_copy import Convert
 from trizone.storagenode.storage.snapshot_manifest import CHUNK_BYTES
 from trizone.storagenode.storage.write_batch import Applied
 
@@ -79,6 +81,11 @@ class PinnedFile:
         if number == self.next_piece:
             self._run_ends.append(piece.run_end)
         return piece.data
+
+    def compact_bytes(self, convert: Convert | None) -> int:
+        """Estimate the size of a file that is built from a packed copy of this state."""
+        with self._reading() as read:
+            return compact_bytes(read, self.state, convert)
 
     def close(self) -> None:
         """End the pin, and let go of the file once no read is running."""

@@ -12,7 +12,7 @@ from unittest import mock
 import pytest
 
 from tests.simulation.harness.noticed import logged_errors
-from tests.simulation.harness.snapshot_cluster import PADDING, TABLE, run
+from tests.simulation.harness.snapshot_cluster import PADDING, SMALL_STORES, TABLE, run
 from tests.support.waiting import until
 from trizone.storagenode.snapshots.compactor import COMPACT_INTERVAL_S, RETRY_INTERVAL_S
 from trizone.storagenode.storage.lmdb_restoration import LmdbRestoration
@@ -139,7 +139,7 @@ def test_a_write_during_each_compaction_at_rest_does_not_repeat_it_without_end(m
         assert (copier.taken, copier.compacted) == (2, 1)
         await world.check_items()
 
-    run(1, story, snapshot_log_bytes=64 << 20, log_bytes_max=64 << 20)
+    run(1, story, snapshot_log_bytes=64 << 20, log_bytes_max=64 << 20, **SMALL_STORES)
 
 
 def test_a_snapshot_whose_rows_a_compaction_finds_damaged_is_replaced():

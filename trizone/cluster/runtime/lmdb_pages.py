@@ -32,7 +32,7 @@ _PAGE_SIZES: Final = frozenset(1 << power for power in range(8, 17))
 _node: Final = struct.Struct("=IHH").unpack_from
 """Returns a value's size and flags, or the two parts of a child's number, and then the key's size."""
 _reference: Final = struct.Struct("=Q8xQ").unpack_from
-_NODE_BYTES, _REFERENCE_BYTES, _NUMBER_BYTES = 8, 24, 8
+NODE_BYTES, REFERENCE_BYTES, _NUMBER_BYTES = 8, 24, 8
 _IN_OVERFLOW: Final = 1
 
 Read: TypeAlias = Callable[[int, int], bytes]
@@ -124,15 +124,15 @@ def nodes_of(page: bytes, state: FileState) -> PageNodes:
         for offset in struct.unpack_from(f"={lower // 2}H", page, HEADER_BYTES):
             at = HEADER_BYTES + offset
             low, high, key_bytes = _node(page, at)
-            keys.append(page[at + _NODE_BYTES : at + _NODE_BYTES + key_bytes])
-            end = at + _NODE_BYTES + key_bytes + key_bytes % 2
+            keys.append(page[at + NODE_BYTES : at + NODE_BYTES + key_bytes])
+            end = at + NODE_BYTES + key_bytes + key_bytes % 2
             if kind == BRANCH:
                 children.append(child := high << 32 | low)
                 is_sound = META_PAGES <= child < state.pages
             elif high:
                 first, count = _reference(page, end)
                 values.append((low, first, count))
-                end += _REFERENCE_BYTES
+                end += REFERENCE_BYTES
                 # LMDB keeps the length of a run whose value shrinks within one transaction, as in the free list.
                 fits = HEADER_BYTES + low <= count * size
                 is_sound = high == _IN_OVERFLOW and fits and META_PAGES <= first <= state.pages - count
