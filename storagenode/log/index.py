@@ -47,7 +47,7 @@ class UnexpectedRecord(ValueError):  # noqa: N818
 class Positions:
     """The entries of one partition: consecutive positions, their locations, and the spans of their epochs."""
 
-    __slots__ = ("_epoch", "epochs", "first", "located", "locations", "memberships", "next", "spilled")
+    __slots__ = ("_epoch", "base_epoch", "epochs", "first", "located", "locations", "memberships", "next", "spilled")
 
     def __init__(self) -> None:
         self.memberships: list[tuple[int, bytes]] = []
@@ -57,6 +57,8 @@ class Positions:
     def restart(self, first: int) -> None:
         """Forget all entries; the next one will be `first`."""
         self.first = first
+        self.base_epoch = 0
+        """The epoch of the entry before `first`, or 0 if that is not known."""
         self.next = first
         self.located = first
         """The first position in `locations`. Those from `first` up to it are spilled."""
@@ -98,7 +100,8 @@ class Positions:
         starts, segments = self.spilled
         if (count := bisect_left(segments, segment_and_offset(place)[0])) == 0:
             return False
-        self.first = starts[count] if count < len(starts) else self.located
+        first = starts[count] if count < len(starts) else self.located
+        self.first, self.base_epoch = first, self.epoch_before(first)
         self.spilled = starts[count:], segments[count:]
         self.epochs = self.epochs_from(self.first)
         if self.first == self.next:
@@ -132,6 +135,11 @@ class Positions:
         if position < self.located:
             return self.spilled_run(position)[0]
         return segment_and_offset(self.locations[position - self.located])[0]
+
+    def epoch_before(self, position: int) -> int:
+        """Return the epoch of the entry before a position from `first` to `next`, or 0 if that is not known."""
+        at = bisect_left(self.epochs, position, key=lambda span: span[1])
+        return self.epochs[at - 1][0] if at else self.base_epoch
 
     def epochs_from(self, position: int) -> list[tuple[int, int]]:
         """The spans of the epochs of `position` and all after it, the first one cut to begin there."""
@@ -263,13 +271,12 @@ class LogIndex:
             if a != replica.replica:
                 raise UnexpectedRecord(f"membership of replica {a} in the log of replica {replica.replica}")
             replica.positions.put_membership(b if record_type == records.MEMBERSHIP_AT else 0, payload)
-        elif record_type == records.SNAPSHOT:
+        elif record_type in (records.SNAPSHOT, records.RESTARTED):
             replica.snapshot_epoch, replica.snapshot_position = a, b
-            if b > replica.positions.last:
+            if record_type == records.RESTARTED or b > replica.positions.last:
                 replica.positions.restart(b + 1)
-        elif record_type == records.RESTARTED:
-            replica.snapshot_epoch, replica.snapshot_position = a, b
-            replica.positions.restart(b + 1)
+            if b + 1 == replica.positions.first:
+                replica.positions.base_epoch = a
         else:
             raise UnexpectedRecord(f"record type {record_type} is not known to this version")
 

@@ -53,6 +53,8 @@ class RecoveredReplica:
     last_position: int
     epochs: tuple[tuple[int, int], ...]
     """(epoch, its first position in the log), both rising; the entries of an epoch go on to the next one's first."""
+    base_epoch: int = 0
+    """The epoch of the entry before `first_position`, or 0 if that is not known."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -453,4 +455,5 @@ def _recovered(partition: int, replica: LocalReplica) -> RecoveredReplica:
         first_position=positions.first,
         last_position=positions.last,
         epochs=tuple(positions.epochs),
+        base_epoch=positions.base_epoch,
     )

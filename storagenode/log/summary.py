@@ -12,6 +12,7 @@ synced; one that is missing or damaged costs a reading of the segment. Integers 
     frames: block numbers u32
     partitions: `_PARTITION`, memberships (u64 position, u32 length, bytes), spans of epochs (u64 epoch, u64 first
     position), locations u64
+    for each partition: the epoch u64 of the entry before its first one here, or 0. Up to 0.6.0 these were absent.
 """
 
 from __future__ import annotations
@@ -40,9 +41,13 @@ def encode_summary(index: LogIndex, segment: int, frames: array[int], next_batch
     """Encode the summary of a full segment. The index must contain all its frames and no later ones."""
     header = _HEADER.pack(segment, next_batch, index.incarnation, len(frames), len(index.replicas))
     parts = [header, frames.tobytes()]
+    epochs_before = array("Q")
     for partition, replica in index.replicas.items():
-        parts += _encode_partition(partition, replica, segment)
-    rest = b"".join(parts)
+        positions = replica.positions
+        at = bisect_left(positions.locations, location(segment, 0))
+        parts += _encode_partition(partition, replica, at)
+        epochs_before.append(positions.epoch_before(positions.located + at))
+    rest = b"".join((*parts, epochs_before.tobytes()))
     return _START.pack(_MAGIC, crc32(rest)) + rest
 
 
@@ -63,17 +68,22 @@ def take_in_summary(data: bytes, segment: int, index: LogIndex) -> tuple[array[i
     frames = array("I", data[offset : offset + 4 * frame_count])
     offset += 4 * frame_count
     replicas: dict[int, LocalReplica] = {}
+    firsts_here = []
     for _ in range(partitions):
-        partition, replica, offset = _decode_partition(data, offset, index)
+        partition, replica, first_here, offset = _decode_partition(data, offset, index)
         replicas[partition] = replica
+        firsts_here.append(first_here)
+    for replica, first_here, epoch in zip(replicas.values(), firsts_here, array("Q", data[offset:]), strict=False):
+        if replica.positions.first == first_here:
+            replica.positions.base_epoch = epoch
     index.incarnation = incarnation
     index.replicas = replicas
     return frames, next_batch
 
 
-def _encode_partition(partition: int, replica: LocalReplica, segment: int) -> list[bytes]:
+def _encode_partition(partition: int, replica: LocalReplica, at: int) -> list[bytes]:
+    """Encode one partition, whose locations from number `at` on lie in the segment."""
     positions = replica.positions
-    at = bisect_left(positions.locations, location(segment, 0))
     first_here = positions.located + at  # `located` is the position of `locations[0]`
     spans = positions.epochs_from(first_here)
     header = _PARTITION.pack(
@@ -93,8 +103,11 @@ def _encode_partition(partition: int, replica: LocalReplica, segment: int) -> li
     return [header, *memberships, *(_SPAN.pack(*span) for span in spans), positions.locations[at:].tobytes()]
 
 
-def _decode_partition(data: bytes, offset: int, index: LogIndex) -> tuple[int, LocalReplica, int]:
-    """Decode one partition, extending its entries in `index`. Return its id, its state and the next one's offset."""
+def _decode_partition(data: bytes, offset: int, index: LogIndex) -> tuple[int, LocalReplica, int, int]:
+    """Decode one partition, extending its entries in `index`.
+
+    Return its id, its state, its first position in this segment, and the next one's offset.
+    """
     fields = _PARTITION.unpack_from(data, offset)
     partition, replica_id, epoch, vote, snapshot_epoch, snapshot_position = fields[:6]
     first, first_here, count, membership_count, span_count = fields[6:]
@@ -116,4 +129,4 @@ def _decode_partition(data: bytes, offset: int, index: LogIndex) -> tuple[int, L
     positions.replace(first_here, locations, [(epoch, position) for epoch, position in spans])
     positions.memberships = memberships
     state = LocalReplica(replica_id, HardState(epoch, vote), snapshot_epoch, snapshot_position, positions)
-    return partition, state, offset
+    return partition, state, first_here, offset

@@ -22,17 +22,18 @@ _log = logging.getLogger(__name__)
 def log_summary(found: RecoveredReplica) -> LogSummary:
     """Summarize a recovered, possibly trimmed log for the core. Raises LogBroken.
 
-    The core needs the epoch of the entry just before its first position. A snapshot that ends there supplies it.
-    Otherwise the log is reported to begin one entry later, so that its real first entry supplies it.
+    The core needs the epoch of the entry just before its first position. The log may remember it, or have a
+    snapshot that ends there. Otherwise it is reported to begin one entry later, and its real first entry supplies it.
     """
     first, spans = found.first_position, found.epochs
     memberships = tuple((position, Membership.decode(data)) for position, data in found.memberships if position)
     if first == 1:  # nothing was trimmed
         return LogSummary(found.last_position, spans, 1, memberships=memberships)
-    if first - 1 == found.snapshot_position:
-        # The snapshot's span goes first, and replaces the log's first span if that has the same epoch.
-        rest = spans[1:] if spans and spans[0][0] == found.snapshot_epoch else spans
-        begin = (found.snapshot_epoch, first - 1)
+    if first - 1 == found.snapshot_position or found.base_epoch:
+        # That entry's span goes first, and replaces the log's first span if that has the same epoch.
+        epoch = found.snapshot_epoch if first - 1 == found.snapshot_position else found.base_epoch
+        rest = spans[1:] if spans and spans[0][0] == epoch else spans
+        begin = (epoch, first - 1)
         return LogSummary(found.last_position, (begin, *rest), first, memberships=memberships)
     if not spans:
         raise LogBroken(f"the beginning of partition {found.partition} in the log is lost: {LogCorrupt.REMEDY}")

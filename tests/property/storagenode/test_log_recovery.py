@@ -280,6 +280,21 @@ def use_and_crash(seed: int, *, trims: bool) -> None:
         if not holds(found, twins_of(user.written)):
             assert holds(found, twins_of(user.written + in_flight))
             user.written += in_flight
+        for partition, replica in recovered.replicas.items():
+            assert replica.base_epoch in epochs_at(user.written, partition, replica.first_position - 1)
+
+
+def epochs_at(puts: list[Put], partition: int, position: int) -> set[int]:
+    """Return 0, the epoch of the last entry at a position, and those that later records of snapshots give it."""
+    epochs = {0}
+    for put in puts:
+        if len(put) == 2:
+            for entry in put[1] if put[0] == partition else ():
+                if entry.position <= position:
+                    epochs = {0, entry.epoch} if entry.position == position else {0}
+        elif put[0] in (SNAPSHOT, RESTARTED) and (put[1], put[3]) == (partition, position):
+            epochs.add(put[2])
+    return epochs
 
 
 def use_log(random: Random) -> tuple[SimulatedDisk, dict[int, Twin]]:

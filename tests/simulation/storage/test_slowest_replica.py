@@ -76,6 +76,38 @@ def test_a_node_that_is_away_during_hand_overs_and_restarts_catches_up_from_the_
     run(1, story, **LARGE, **ROOMY)
 
 
+@pytest.mark.parametrize("writes", [0, pytest.param(100, marks=pytest.mark.rotating)])
+def test_a_log_that_was_trimmed_to_its_end_can_be_continued_from_there_after_restarts(writes):
+    """The entry with which the absent replica's log ends is gone, but an Append must name its epoch."""
+
+    async def story(world):
+        await world.start()
+        await world.write(40)
+        await world.settle()
+        away, end = leader(world), replica(world, leader(world)).replica.last_position
+        others = [member for member in world.cluster.nodes if member.name != away]
+        for member in others:
+            member.node.snapshots.keeper.want(replica(world, member.name))
+        await asyncio.sleep(10)
+        for member in others:  # a start begins a new segment
+            await member.crash()
+            member.start()
+            await asyncio.sleep(10)
+        assert [replica(world, member.name).replica.first_position for member in others] == [end + 1] * 2
+        await world.node(away).crash()
+        await asyncio.sleep(10)
+        await world.write(writes)
+        for member in others:
+            member.node.snapshots.keeper.want(replica(world, member.name))
+            await asyncio.sleep(2)
+            await member.crash()
+            member.start()
+            await asyncio.sleep(10)
+        assert not await returns(world, away)
+
+    run(1, story, **LARGE, **ROOMY)
+
+
 def test_a_restarted_follower_keeps_its_log_while_it_has_no_leader():
     async def story(world):
         away, other = await one_goes_away(world)
