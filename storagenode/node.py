@@ -9,7 +9,7 @@ The package's `__init__.py` says what each part does. Terms used here:
 - The *incarnation* counts the node's starts on this disk, from 1.
 - The *attester* counts the log's flushes. After a restart, the *roll call* compares that count with what peers
   remember, to detect a disk that has lost writes. For `doubt_seconds`, a vote then counts only if all voters agree.
-- Several short runs in a row make the next start discard the stores, since a damaged one can crash the process.
+- Several short runs in a row make the next start distrust the stores, since a damaged one can crash the process.
   `record_steady` resets that count.
 """
 
@@ -110,11 +110,12 @@ from trizone.storagenode.space.disk_space import DiskSpace
 from trizone.storagenode.space.plain_data import PlainData
 from trizone.storagenode.splits.participants import METHOD as SPLIT_METHOD
 from trizone.storagenode.splits.splits import Splits
-from trizone.storagenode.starting import open_log, when_there_is_room
+from trizone.storagenode.starting import open_log, review_stores, when_there_is_room
 from trizone.storagenode.state.locked import committed_seal
 from trizone.storagenode.state.stale_reads import StaleReads
 from trizone.storagenode.storage import stop_files
 from trizone.storagenode.storage.catalog_copy import load_catalog
+from trizone.storagenode.storage.custody import Custody, forget_checkpoints
 from trizone.storagenode.storage.large_stores import LargeStores
 from trizone.storagenode.storage.paging.fetcher import PageFetcher
 from trizone.storagenode.storage.snapshot_folder import SnapshotFolder
@@ -244,23 +245,23 @@ class StorageNode:
     def _recover(self) -> None:
         settings, seams = self.settings, self._seams
         disk, data = seams.disk, settings.data
-        self.identity = start_identity(
-            disk, data, settings.cluster_id, seams.random, seams.stores.forget_checkpoints, self.timing.lease
-        )
+        forget = partial(forget_checkpoints, seams.stores)
+        self.identity = start_identity(disk, data, settings.cluster_id, seams.random, forget, self.timing.lease)
         self._guard = DowngradeGuard(disk, data, self.identity)
         may_deflate = partial(_may_deflate, settings, self._catalog)
-        seams.stores.large = LargeStores(settings.large_store_bytes, may_deflate, self._guard.set_deflated)
+        seams.stores.large = LargeStores(settings.large_store_bytes, may_deflate, self._guard.set_upgraded)
         self._counts = FlushCounts(None if settings.ephemeral else disk, data)
         self.log, recovered, stop = open_log(disk, settings, self.identity, seams.stores, self._counts)
         self._opened.callback(self.log.close)
-        self.plain = PlainData(disk, data, is_watched=seams.ring is not None, is_new=self.identity.incarnation == 1)
-        self._catalog.topology = load_catalog(disk, data)
         folder = SnapshotFolder(disk, f"{data}/snapshots")
         folder.open()
+        review_stores(disk, data, stop, recovered, custody := Custody(seams.stores, folder, self.log))
+        self.plain = PlainData(disk, data, is_watched=seams.ring is not None, is_new=self.identity.incarnation == 1)
+        self._catalog.topology = load_catalog(disk, data)
         self._random = Random(seams.random.below(1 << 62))
         self._loops: list[Callable[[], Coroutine[Any, Any, None]]] = [self._become_steady]
         self._build_attester(recovered.flushes)
-        parts = self._build_replication(folder)
+        parts = self._build_replication(folder, custody)
         self._loops.append(partial(run_roll_call, parts, self.attester))
         self._build_background(parts)
         self._build_reporting(parts)
@@ -279,8 +280,8 @@ class StorageNode:
             for loop in self._loops:
                 self.tasks.essential(loop())
             self._catalog_updates.follow(self.topology.full())
+            self.upkeep.repairs.resume_all()
             for hosted in self.replicas:
-                self.upkeep.repairs.resume(hosted)
                 if committed_seal(hosted.partition) is not None:  # it has split: resume the rest of that work
                     self._events.sealed(hosted)
             self.tasks.essential(self._stop_when_asked())
@@ -359,7 +360,7 @@ class StorageNode:
         peers_answer = topology.enabled(Feature.ROLL_CALL) or not topology.nodes
         self.attester.roll_call.is_waiting = peers_answer and identity.incarnation > 1 and not self.settings.ephemeral
 
-    def _build_replication(self, folder: SnapshotFolder) -> NodeParts:
+    def _build_replication(self, folder: SnapshotFolder, custody: Custody) -> NodeParts:
         clock, topology = self.clock, self._catalog.current
         self.replicas = replicas = ReplicaDirectory()
         self._opened.callback(replicas.close)
@@ -402,6 +403,7 @@ class StorageNode:
             space=self.space,
             stores=self._seams.stores,
             folder=folder,
+            custody=custody,
             log=self.log,
             reader=reader,
             flusher=self.flusher,
@@ -412,7 +414,7 @@ class StorageNode:
             keys=self.keys,
             plain=self.plain,
             guard=self._guard,
-            replacer=Replacer(self.space, self.flusher, self._seams.executor),
+            replacer=Replacer(self.space, self.flusher, self._seams.executor, custody),
         )
         self.memberships = MembershipDriver(parts, lambda: self.elections_won)
         self._loops += [self.flusher.run, self.applier.run, self.memberships.run]
@@ -486,6 +488,7 @@ class StorageNode:
             self.pages,
             self.cold_commits,
             seams.room_executor or seams.executor,
+            parts.custody,
             seams.lazy_partitions,
         )
         self._loops.append(partial(self._context.health_file.run, seams.executor))

@@ -1,6 +1,6 @@
 """Startup before serving: opens the log in a crash-safe order, and waits for space on a full disk.
 
-`StorageNode.start` runs its recovery, which calls `open_log`, inside `when_there_is_room`.
+`StorageNode.start` runs its recovery, which calls `open_log` and then `review_stores`, inside `when_there_is_room`.
 
 Only the log is synced with every write. So after a power cut or repeated crashes, which the markers of `stop_files`
 reveal, the stores are *untrusted*. The log itself is checked against `FlushCounts`, a separate file that counts its
@@ -15,7 +15,7 @@ from __future__ import annotations
 import asyncio
 import errno
 import logging
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from contextlib import suppress
 from functools import partial
 from typing import Final
@@ -29,11 +29,12 @@ from trizone.storagenode.core.log_errors import LogBroken, LogContradicted, LogC
 from trizone.storagenode.core.store_errors import StoreFull, is_out_of_space
 from trizone.storagenode.log.node_log import NodeLog, Recovered
 from trizone.storagenode.log.segments import has_log
-from trizone.storagenode.replicas.health import WHOLE, after_restart
+from trizone.storagenode.replicas.health import WHOLE, Damage, Found, after_restart, step
 from trizone.storagenode.replicas.health_file import load_healths, save_healths
 from trizone.storagenode.space.disk_space import DiskSpace
 from trizone.storagenode.storage import stop_files
-from trizone.storagenode.storage.integrity.crash_file import retire_crashing_stores
+from trizone.storagenode.storage.custody import Custody, Ids
+from trizone.storagenode.storage.integrity.crash_file import forget_crash, suspects_pages
 from trizone.storagenode.storage.stop_files import LastStop
 from trizone.storagenode.storage.store import Stores
 
@@ -46,7 +47,7 @@ _log = logging.getLogger(__name__)
 def open_log(
     disk: Disk, settings: StorageNodeSettings, identity: Identity, stores: Stores, counts: FlushCounts
 ) -> tuple[NodeLog, Recovered, LastStop]:
-    """Read the shutdown markers, recover the log, and roll back untrusted stores. Raises LogError, OSError."""
+    """Read the shutdown markers, and recover the log. Raises LogError, OSError."""
     data = settings.data
     if identity.incarnation > 1 and stores.existing() and not has_log(disk, f"{data}/log"):
         # A fresh log would forget the votes of replicas that are still members.
@@ -56,18 +57,10 @@ def open_log(
     stop = stop_files.last_stop(disk, data)
 
     def before_writing(flushes: int) -> None:
-        """Check that the log has lost none of its flushes, and only then discard untrusted stores.
-
-        `NodeLog.open` calls this after reading the log and before changing it. The order matters, since the stores of
-        a node that has lost its log may be the last copy.
-        """
+        """Check that the log has lost none of its flushes. `NodeLog.open` calls this before it changes the log."""
         if evidence := counts.loss(identity.node, identity.counted(flushes)):
             raise LogContradicted() if counts.is_contradicted else LogForgotten(evidence)
-        if stop is LastStop.KEEPS_CRASHING:
-            _log.error("the process crashed again and again: its stores are thrown away and rebuilt from the log")
         stores.clear_staged()
-        stop_files.discard_untrusted(stop, stores)
-        retire_crashing_stores(disk, data, stores, stop)
         stop_files.forget_clean(disk, data)
 
     log, recovered = NodeLog.open(
@@ -79,24 +72,39 @@ def open_log(
     )
     if recovered.torn is not None:
         _log.warning("the log ended with a flush that a power cut interrupted, which is dropped")
-    try:
-        if stop is LastStop.MACHINE_CRASHED:
-            _require_replay(disk, data, recovered)
-        stop_files.record_running(disk, data)
-        stop_files.count_start(disk, data, stop)
-    except BaseException:
-        log.close()
-        raise
     return log, recovered, stop
 
 
-def _require_replay(disk: Disk, data: str, recovered: Recovered) -> None:
-    """Durably note that no store serves before it has applied its log, even if this process is killed."""
+def review_stores(disk: Disk, data: str, stop: LastStop, recovered: Recovered, custody: Custody) -> None:
+    """Roll back or discard the untrusted stores, and record this start. Raises OSError.
+
+    It follows the check of the log, since the stores of a node that has lost its log may be the last copy.
+    """
+    if stop is LastStop.KEEPS_CRASHING:
+        _log.error("the process crashed again and again: its small stores are rebuilt, and its large ones verified")
+    checks_pages = suspects_pages(disk, data, stop)
+    kept = custody.review(stop, checks_pages=checks_pages)
+    if stop is LastStop.MACHINE_CRASHED:
+        kept = [(found.partition, found.replica) for found in recovered.replicas.values()]
+    if stop is LastStop.MACHINE_CRASHED or custody.suspects or (kept and stop is not LastStop.CLEAN):
+        _require_replay(disk, data, recovered, kept, custody.suspects)
+    if checks_pages:
+        forget_crash(disk, data)
+    stop_files.record_running(disk, data)
+    stop_files.count_start(disk, data, stop)
+
+
+def _require_replay(
+    disk: Disk, data: str, recovered: Recovered, rolled_back: Iterable[Ids], suspects: dict[Ids, str]
+) -> None:
+    """Durably note that these stores serve only after a replay or a verification, even if this process is killed."""
     healths = load_healths(disk, data)
-    for found in recovered.replicas.values():
-        # The epoch (Raft term) and position of the replica's last log entry.
-        end = (found.epochs[-1][0] if found.epochs else found.snapshot_epoch, found.last_position)
-        healths[found.replica] = after_restart(healths.get(found.replica, WHOLE), end)
+    for ids in rolled_back:
+        if (found := recovered.replicas.get(ids[0])) is not None:
+            # The epoch (Raft term) and position of the replica's last log entry.
+            end = (found.epochs[-1][0] if found.epochs else found.snapshot_epoch, found.last_position)
+            health = after_restart(healths.get(ids[1], WHOLE), end)
+            healths[ids[1]] = step(health, Found(Damage.STORE, suspects[ids])) if ids in suspects else health
     save_healths(disk, data, healths)
 
 
@@ -119,7 +127,9 @@ async def when_there_is_room(
         except (OSError, LogError, StoreFull) as error:
             undo()
             with suppress(OSError):
-                stop_files.record_steady(disk, folder)  # three attempts would count as crashes, and discard every store
+                stop_files.record_steady(
+                    disk, folder
+                )  # three attempts would count as crashes, and put every store in doubt
             if isinstance(error, LogError) and not isinstance(error, LogFull):
                 raise
             if isinstance(error, OSError) and error.errno in (errno.EMFILE, errno.ENFILE):

@@ -33,8 +33,8 @@ WATCH_INTERVAL_S = 1.0
 _BEFORE_IDENTITY = ("lock", f"{FILE_NAME}.new", "lost+found", "ephemeral", "ephemeral.new", "crash")
 """What an empty data directory may hold. The root of an ext4 volume has `lost+found`."""
 _ENCRYPTED = " (encrypted: it needs a release after 0.2.0)"
-_DEFLATED = " (compressed: it needs release 0.7.0 or later)"
-_MARKS = (_DEFLATED, _ENCRYPTED)
+_UPGRADED = " (upgraded: it needs release 0.7.0 or later)"
+_MARKS = (_UPGRADED, _ENCRYPTED)
 """They follow the cluster's id in the file. Older releases then take the folder for another cluster's, and say so."""
 
 
@@ -68,9 +68,10 @@ class Identity(msgspec.Struct, frozen=True, omit_defaults=True):
 
 
 class DowngradeGuard:
-    """Keeps older releases out of a folder with encrypted data or deflated rows. Any thread may use it.
+    """Keeps older releases out of a folder with data that they would destroy. Any thread may use it.
 
     They would delete encrypted data as damaged. They refuse a deflated store, but discard it at their fourth start.
+    And they throw a store away after a power cut or a crash loop, although it may have no snapshot.
     """
 
     def __init__(self, disk: Disk, directory: str, identity: Identity) -> None:
@@ -85,9 +86,14 @@ class DowngradeGuard:
         """Mark the folder as encrypted, because it has such data or is about to. This blocks, once in its life."""
         self.is_set = self.is_set or self._add(_ENCRYPTED)
 
-    def set_deflated(self) -> bool:
-        """Mark the folder for deflated rows, and return whether that has worked. This blocks, once in its life."""
-        return _DEFLATED in self._marks or self._add(_DEFLATED)
+    @property
+    def is_upgraded(self) -> bool:
+        """Whether the folder may have deflated rows, and stores without snapshots."""
+        return _UPGRADED in self._marks
+
+    def set_upgraded(self) -> bool:
+        """Mark the folder as upgraded, and return whether that has worked. This blocks, once in its life."""
+        return self.is_upgraded or self._add(_UPGRADED)
 
     def _add(self, mark: str) -> bool:
         with self._writing, suppress(OSError):  # callers are in the middle of a step; the next one tries again
@@ -192,7 +198,7 @@ def _next(directory: str, content: bytes, cluster_id: str) -> Identity:
         last = msgspec.json.decode(content, type=Identity)
     except msgspec.DecodeError as error:
         raise IdentityError(f"{directory}/{FILE_NAME} cannot be read ({error}): {LogCorrupt.REMEDY}") from error
-    owner = last.cluster_id.removesuffix(_ENCRYPTED).removesuffix(_DEFLATED)
+    owner = last.cluster_id.removesuffix(_ENCRYPTED).removesuffix(_UPGRADED)
     if owner != cluster_id:
         raise IdentityError(
             f"{directory} belongs to cluster {owner}, and this process was started for cluster {cluster_id}."

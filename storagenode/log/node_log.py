@@ -368,6 +368,10 @@ class NodeLog:
         """Return whether a partition's opening still waits for its flush. A replica may be in use before that."""
         return partition not in self._index.replicas and partition in self._opened
 
+    def knows(self, partition: int) -> bool:
+        """Whether the log has a durable record of a replica of this partition."""
+        return partition in self._index.replicas
+
     def partitions(self) -> list[int]:
         """Every partition that the log knows here."""
         return list(self._index.replicas)

@@ -38,6 +38,7 @@ from trizone.storagenode.state.partition import PartitionMachine
 from trizone.storagenode.state.stale_reads import StaleReads
 from trizone.storagenode.state.writes.deduplication import IdReader
 from trizone.storagenode.storage import layout
+from trizone.storagenode.storage.custody import Custody
 from trizone.storagenode.storage.paging.fetcher import PageFetcher
 from trizone.storagenode.storage.store import SCHEMA, Store
 
@@ -72,6 +73,7 @@ class ReplicaContext:
     pages: PageFetcher
     cold_commits: ColdCommits
     executor: BlockingExecutor
+    custody: Custody
     lazy_partitions: bool = False
 
     @property

@@ -1,43 +1,54 @@
 """Makes room for the committed entries that a full store has refused, while the event loop goes on.
 
 The replica's queue is paused meanwhile. A *checkpoint* keeps a store from reusing its old pages, and its map from
-growing. The *ballast* is a file that reserves disk space for such emergencies. Giving up either takes a sync.
+growing. The *ballast* is a file that reserves disk space for such emergencies. Either remedy takes a sync.
 """
 
 from __future__ import annotations
 
 import asyncio
-from typing import Protocol
+from typing import Final, Protocol
 
 from trizone.cluster.runtime.executor import BlockingExecutor
 from trizone.replication.replica import Replica
 from trizone.storagenode.core.store_errors import SpaceLent, StoreBroken, StoreFull
 from trizone.storagenode.replicas.apply_queue import ApplyQueue, RoomSearch
+from trizone.storagenode.replicas.context import ReplicaContext
+from trizone.storagenode.replicas.states import StorePurpose
 from trizone.storagenode.space.disk_space import RETRY_SECONDS, DiskSpace
+from trizone.storagenode.storage.checkpoints.keeping import Checkpoints
 from trizone.storagenode.storage.store import Store
+
+POLL_INTERVAL_S: Final = 0.02
+"""How often a store that waits for a running checkpoint looks at it."""
 
 
 class PausedReplica(Protocol):
     """The part of `HostedReplica` that is used here."""
 
     applying: ApplyQueue
+    partition_id: int
     replica: Replica
     store: Store
+
+    def allows(self, purpose: StorePurpose) -> bool:
+        """Return whether the replica's states allow this purpose."""
+        ...
 
     def touch(self) -> None:
         """Have the replica's state reported."""
         ...
 
 
-async def make_room(hosted: PausedReplica, space: DiskSpace, executor: BlockingExecutor) -> None:
+async def make_room(hosted: PausedReplica, context: ReplicaContext) -> None:
     """Try each remedy in turn, until the store takes the replica's entries or they are discarded."""
-    queue = hosted.applying
+    queue, space, executor = hosted.applying, context.space, context.executor
     while queue.is_refused:
         if isinstance(queue.refusal, SpaceLent):
             await space.between_loans(queue.retry)
             continue
         position = hosted.store.applied().position
-        await _retry_without_checkpoint(hosted, space, executor)
+        await _retry_unpinned(hosted, context)
         if _may_borrow(hosted):
             await _retry_with_ballast(hosted, space, executor)
         if hosted.store.applied().position > position:  # a remedy has helped, so any refusal is of later entries
@@ -50,21 +61,32 @@ async def make_room(hosted: PausedReplica, space: DiskSpace, executor: BlockingE
     queue.room_search = None
 
 
-async def _retry_without_checkpoint(hosted: PausedReplica, space: DiskSpace, executor: BlockingExecutor) -> None:
+async def _retry_unpinned(hosted: PausedReplica, context: ReplicaContext) -> None:
+    """Free the pages of the store's checkpoint: advance it if the log relies on it, and otherwise revoke it."""
     checkpoints = hosted.store.checkpoints
     if checkpoints is None:
         return
     try:
-        if checkpoints.pins_old_state:
-            with checkpoints.suspended():
-                await executor.run(checkpoints.revoke)
+        if checkpoints.is_relied_on:
+            await _advance(hosted, checkpoints, context.executor)
+        elif checkpoints.pins_old_state:
+            await context.custody.revoke(hosted, context.executor)
     except StoreFull as error:
-        space.write_failed(error)
+        context.space.write_failed(error)
     except StoreBroken as error:
         if hosted.applying.is_refused:
             hosted.applying.fail(error)
     else:
         hosted.applying.retry()
+
+
+async def _advance(hosted: PausedReplica, checkpoints: Checkpoints, executor: BlockingExecutor) -> None:
+    while not checkpoints.may_begin:  # noqa: ASYNC110  too rare for an event
+        await asyncio.sleep(POLL_INTERVAL_S)
+    is_in_use = checkpoints is hosted.store.checkpoints and hosted.allows(StorePurpose.ADVANCE)
+    if is_in_use and checkpoints.is_relied_on and checkpoints.pins_old_state:
+        with checkpoints.suspended():
+            await executor.run(checkpoints.begin(hosted.store.applied().position))
 
 
 async def _retry_with_ballast(hosted: PausedReplica, space: DiskSpace, executor: BlockingExecutor) -> None:

@@ -7,8 +7,8 @@
 
 Health concerns the store. A replica logs and votes in every state, because its log decides that.
 
-A repair rebuilds the store from a *source*: the replica's own snapshot and log, or a peer's snapshot. `HostedReplica`
-passes each event to `step`. A log entry is named by its *epoch* (Raft term) and its *position* (index).
+A repair rebuilds the store from a *source*: the replica's own checkpoint or snapshot and its log, or a peer's copy.
+`HostedReplica` passes each event to `step`. A log entry is named by its *epoch* (Raft term) and its *position* (index).
 """
 
 from __future__ import annotations
@@ -42,6 +42,8 @@ class Damage(StrEnum):
     """The store is wrong, and so may be the snapshot that was taken of it."""
     SNAPSHOT = "snapshot"
     """The replica's snapshot is damaged or missing."""
+    CHECKPOINT = "checkpoint"
+    """The store was verified at its checkpoint, and has the damage there too."""
     LOG = "log"
     """Committed entries fail their checksum."""
     LOG_READ = "log read"
@@ -49,7 +51,7 @@ class Damage(StrEnum):
 
 
 LOG_FAULTS: Final = frozenset((Damage.LOG, Damage.LOG_READ))
-_SPARE_OTHER_ROWS: Final = frozenset((Damage.ROW, Damage.SNAPSHOT))
+_SPARE_OTHER_ROWS: Final = frozenset((Damage.ROW, Damage.SNAPSHOT, Damage.CHECKPOINT))
 """The faults after which the rows that pass their checksums can still be trusted."""
 _WHOLE: Final = HealthState.WHOLE
 
@@ -90,6 +92,12 @@ class ReplicaHealth(msgspec.Struct, frozen=True, omit_defaults=True):
     def trusts_own_files(self) -> bool:
         """Whether a repair may use the replica's own snapshot and log."""
         return Damage.DIVERGED not in self.faults and self.faults.isdisjoint(LOG_FAULTS)
+
+    @property
+    def is_worse_than_checkpoint(self) -> bool:
+        """Whether the store is damaged, and its checkpoint may not be."""
+        is_hopeless = Damage.CHECKPOINT in self.faults or Damage.DIVERGED in self.faults
+        return (Damage.ROW in self.faults or Damage.STORE in self.faults) and not is_hopeless
 
     @property
     def snapshot_is_useless(self) -> bool:
@@ -171,9 +179,9 @@ def step(health: ReplicaHealth, event: Event) -> ReplicaHealth:
 def after_restart(saved: ReplicaHealth, replay_to: tuple[int, int] | None) -> ReplicaHealth:
     """The health with which a replica starts. `replay_to` is the end of its log, if the store was lost.
 
-    The start has read the log again, so its faults are forgotten.
+    The start has read the log again, so its faults are forgotten. The checkpoint gets another chance too.
     """
     target = max(saved.replay_to, replay_to or (0, 0))
-    if faults := saved.faults - LOG_FAULTS:
+    if faults := saved.faults - LOG_FAULTS - {Damage.CHECKPOINT}:
         return ReplicaHealth(saved.state, faults, saved.reason, replay_to=target)
     return ReplicaHealth(HealthState.REPLAYING, replay_to=target) if any(target) else WHOLE  # (0, 0): no replay

@@ -44,7 +44,7 @@ from trizone.storagenode.replicas.apply_queue import ApplyQueue, RoomSearch
 from trizone.storagenode.replicas.context import ReplicaContext, ReplicaEvents
 from trizone.storagenode.replicas.errors import ReplicaErrors
 from trizone.storagenode.replicas.full_stores import make_room
-from trizone.storagenode.replicas.health import WHOLE, Damage, Event, Reached, Rebuilt, ReplicaHealth, step
+from trizone.storagenode.replicas.health import WHOLE, Damage, Event, Found, Reached, Rebuilt, ReplicaHealth, step
 from trizone.storagenode.replicas.incidents import DECIDES_WRITES, ReplicaWork
 from trizone.storagenode.replicas.pending_answers import PendingAnswers
 from trizone.storagenode.replicas.proposals import Proposals
@@ -62,8 +62,7 @@ from trizone.storagenode.state.partition import PartitionMachine
 from trizone.storagenode.state.writes.deduplication import IdReader
 from trizone.storagenode.storage.encrypted_rows import ReplicaKeys
 from trizone.storagenode.storage.snapshot_manifest import Manifest
-from trizone.storagenode.storage.stop_files import discard_unsynced
-from trizone.storagenode.storage.store import Store, Stores
+from trizone.storagenode.storage.store import Store
 
 Refusal = common_pb2.Refusal
 
@@ -246,17 +245,29 @@ class HostedReplica:
         swap(self.store)
         self.store_state, self.swaps = swapped, self.swaps + 1
 
-    async def discard_after_failed_sync(self, error: StoreError, stores: Stores, executor: BlockingExecutor) -> None:
-        """Discard the store, whose pages the kernel may have dropped, and raise StoreBroken to stop the node.
+    def stand_aside(self, stand_in: Store) -> None:
+        """Go on without a state, while the damaged store is verified. Afterwards `stand_in` has the old contents."""
+        self.lose_state()
+        self.store.take_over(stand_in)
+        self.swaps += 1
+        self.change_health(Found(Damage.STORE, ""))
+        self._replace_machine(None)
 
-        The next start rebuilds the store. Does nothing if a drop explains the error.
+    async def sync_failed(self, error: StoreError, executor: BlockingExecutor) -> None:
+        """Give up the store's newest state, whose pages the kernel may have dropped, unless a drop explains the error.
+
+        A store that relies on its checkpoint is repaired. Any other is discarded, and StoreBroken stops the node.
         """
+        custody = self._context.custody
         if self.dropped:
+            return
+        if custody.survives_failed_sync(self):
+            self.events.damaged(self, Damage.STORE, f"its store could not be made durable ({error})")
             return
         self.has_failed_sync = True
         self._update_states()
         self.store.close()
-        discard = partial(discard_unsynced, stores, self.partition_id, self.replica.replica, error)
+        discard = partial(custody.discard_unsynced, (self.partition_id, self.replica.replica), error)
         raise await executor.run(discard) from error
 
     def change_health(self, event: Event) -> None:
@@ -529,7 +540,7 @@ class HostedReplica:
                 context.space.write_failed(error)
             if self.applying.room_search is None:
                 self.applying.room_search = RoomSearch.TRYING
-                context.tasks.essential(make_room(self, context.space, context.executor))
+                context.tasks.essential(make_room(self, context))
         else:
             self.contain(ReplicaWork.APPLYING, error, max(self.partition.applying_at, self.replica.applied + 1))
 

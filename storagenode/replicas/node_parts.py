@@ -24,6 +24,7 @@ from trizone.storagenode.replicas.peers import Peers
 from trizone.storagenode.replicas.replacing.replacer import Replacer
 from trizone.storagenode.space.disk_space import DiskSpace
 from trizone.storagenode.space.plain_data import PlainData
+from trizone.storagenode.storage.custody import Custody
 from trizone.storagenode.storage.paging.fetcher import PageFetcher
 from trizone.storagenode.storage.snapshot_folder import SnapshotFolder
 from trizone.storagenode.storage.store import Stores
@@ -45,6 +46,7 @@ class NodeParts:
     space: DiskSpace
     stores: Stores
     folder: SnapshotFolder
+    custody: Custody  # decides whether a checkpoint or a store may go
     log: NodeLog
     reader: EntryReader
     flusher: Flusher
@@ -54,5 +56,5 @@ class NodeParts:
     hand_overs: HandOvers  # transfers leadership
     keys: NodeKeys  # the tables' encryption keys
     plain: PlainData  # whether the disk may hold unencrypted items
-    guard: DowngradeGuard  # keeps older releases away from encrypted data and deflated rows
+    guard: DowngradeGuard  # keeps older releases away from data that they would destroy
     replacer: Replacer  # swaps a replica's store for a new one

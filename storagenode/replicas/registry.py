@@ -52,22 +52,23 @@ from trizone.storagenode.replicas.orders import (
 )
 from trizone.storagenode.replicas.replacing.causes import Cause
 from trizone.storagenode.replicas.replacing.start import StoreStarter
+from trizone.storagenode.replicas.states import StorePurpose
 from trizone.storagenode.replicas.young_stores import YoungStores
 from trizone.storagenode.space.disk_space import RETRY_SECONDS
 from trizone.storagenode.state.locked import committed_seal
+from trizone.storagenode.storage.custody import is_relied_on
 from trizone.storagenode.storage.memory_store import MemoryStore
 from trizone.storagenode.storage.snapshot_recovery import (
     founding_membership,
     log_lost_state,
     log_summary,
 )
-from trizone.storagenode.storage.stop_files import discard_unsynced
 from trizone.storagenode.storage.store import Store, StoreError
 
 OPENS_PER_TURN = 32
 """A node that returns may open thousands of replicas. Heartbeats must pass between them."""
 STOP_CHECKPOINTS_S = 2.0
-"""How long a clean stop takes checkpoints. Each costs more than the store's sync, which is all that the stop needs."""
+"""How long a clean stop takes optional checkpoints. Each costs more than the store's sync, which is all it needs."""
 
 _log = logging.getLogger(__name__)
 
@@ -107,6 +108,7 @@ class Replicas:
         self._node = parts.identity.node
         self._stores = parts.stores
         self._snapshots = parts.folder
+        self._custody = parts.custody
         self._executor = parts.executor
         self._peers = parts.peers
         self._timing = timing
@@ -116,7 +118,7 @@ class Replicas:
         self._before_drop = before_drop
         self._last_copies = LastCopies(parts, self.follow_again)
         self._opening = TurnLimit(OPENS_PER_TURN)
-        self._starter = StoreStarter(parts.stores, parts.folder, restorable_bytes)
+        self._starter = StoreStarter(parts.stores, parts.folder, parts.custody, restorable_bytes)
         self.young = YoungStores(context.clock, context.space)
 
     # --- from disk ---
@@ -147,6 +149,8 @@ class Replicas:
         """Host a full replica with the first of these that is readable: its store, its snapshot, or an empty store."""
         ids = found.partition, found.replica
         health = self._context.health_file.saved.get(found.replica, WHOLE)
+        if health.is_worse_than_checkpoint and self._custody.is_kept(ids):
+            self._custody.set_aside(ids, health.reason)
         is_splitting = is_young or place is None or place.split is not None or bool(place.children)
         # Splits and repairs need the state, or the knowledge that there is none, from the start.
         start = partial(
@@ -160,7 +164,10 @@ class Replicas:
                 health = step(health, Found(Damage.DIVERGED, "its snapshot has damaged rows"))
                 store = self._starter.open(*ids)
         is_lost = plan.restored is not None or not store.applied().position
-        if plan.cause is Cause.POSTPONED:
+        if store.is_stand_in:
+            health = step(health, Found(Damage.STORE, self._custody.suspects.pop(ids)))
+            hosted.lose_state()
+        elif plan.cause is Cause.POSTPONED:
             hosted.await_snapshot(Cause.POSTPONED)
             hosted.lose_state()
         elif hosted.replica.lacks_state and is_young and is_lost and plan.restored is None:
@@ -180,18 +187,14 @@ class Replicas:
             store.close()
             if not isinstance(error, DAMAGE) or is_system_call_error(error) or not store.applied().position:
                 raise
-            self._starter.set_aside(found.partition, found.replica, error)
+            self._custody.set_aside((found.partition, found.replica), error)
             return None
 
     def finish_drops(self, orders: Iterable[tuple[int, int]]) -> None:
         """Remove the files of each (partition, replica) whose drop a crash interrupted. Blocks."""
         for partition, replica in orders:
             if not self._directory.holds(partition, replica):
-                self._remove_files(partition, replica)
-
-    def _remove_files(self, partition: int, replica: int) -> None:
-        self._snapshots.remove_all(partition, replica)
-        self._stores.retire(partition, replica)
+                self._custody.retire((partition, replica))
 
     # --- from the catalog ---
 
@@ -373,7 +376,7 @@ class Replicas:
             return self._starter.open(partition, replica)
         except (OSError, StoreFull):
             if not existed:
-                self._stores.discard(partition, replica)
+                self._custody.discard_new((partition, replica))
             raise
 
     async def _opened(self, partition: int, replica: int) -> Store | None:
@@ -409,9 +412,9 @@ class Replicas:
             hosted.store.close()
         ids = hosted.partition_id, hosted.replica.replica
         if self._stores.exists(*ids) or self._snapshots.newest(*ids):
-            await self._executor.run(partial(self._remove_files, *ids))
+            await self._executor.run(partial(self._custody.retire, ids))
         else:  # it was only in memory, so nothing blocks
-            self._stores.retire(*ids)
+            self._custody.retire(ids)
         await durable.wait()
         self._forget(hosted)
         self._events.gone(hosted)
@@ -453,7 +456,7 @@ class Replicas:
                 raise
             store.close()
             try:
-                self._starter.set_aside(partition_id, replica_id, damage)
+                self._custody.set_aside((partition_id, replica_id), damage)
                 return host(self._starter.open(partition_id, replica_id))
             except (OSError, StoreFull) as error:  # the log has the replica, so only a restart can try again
                 raise damage from error
@@ -499,12 +502,14 @@ class Replicas:
                     hosted.store.persist()
                 hosted.store.sync()
                 checkpoints = hosted.store.checkpoints
-                if checkpoints is not None and not checkpoints.is_current and clock.boottime() < until:
+                # The next start returns a store to a checkpoint that is relied on, so that one is always taken.
+                is_due = hosted.allows(StorePurpose.ADVANCE) if is_relied_on(hosted.store) else clock.boottime() < until
+                if checkpoints is not None and checkpoints.is_unsaved and is_due:
                     with suppress(StoreFull):
-                        checkpoints.begin()()
+                        checkpoints.begin(hosted.store.applied().position)()
             except StoreError as error:
                 hosted.store.close()
-                raise discard_unsynced(self._stores, hosted.partition_id, hosted.replica.replica, error) from error
+                raise self._custody.discard_unsynced((hosted.partition_id, hosted.replica.replica), error) from error
 
 
 def _log_lost(partition: int, evidence: str) -> LogBroken:

@@ -40,6 +40,8 @@ class ReplicaState(StrEnum):
     """Even the rows that pass their checksums may be wrong or incomplete."""
     WORSE_THAN_SNAPSHOT = auto()
     """Its store is damaged, and its last snapshot may be the better copy."""
+    WORSE_THAN_CHECKPOINT = auto()
+    """Its store is damaged, and has yet to be verified at its checkpoint."""
 
 
 class StorePurpose(StrEnum):
@@ -63,6 +65,12 @@ class StorePurpose(StrEnum):
     """Verify the rows of a snapshot that has begun."""
     CHECKPOINT = auto()
     """Sync the store as the state to which it returns after a power cut."""
+    RELY = auto()
+    """Let the store's checkpoint take the place of its snapshots."""
+    ADVANCE = auto()
+    """Replace a checkpoint that is relied on by a newer one."""
+    RELEASE = auto()
+    """Let the log be trimmed up to a checkpoint that is relied on."""
 
 
 _State = ReplicaState
@@ -82,6 +90,10 @@ FORBIDDEN_BY: Final[dict[StorePurpose, frozenset[ReplicaState]]] = {
     # A snapshot that has begun is kept even if the replica starts to fetch another, so it must still be verified.
     StorePurpose.VERIFY_SNAPSHOT: _GONE | {_State.LOCKED, _State.BAD_ROWS},
     StorePurpose.CHECKPOINT: _GONE | {_State.DAMAGED},
+    StorePurpose.RELY: _NO_ROWS | {_State.FETCHING, _State.DAMAGED},
+    # A store that is no worse than its checkpoint goes on taking them, or its file would grow without a bound.
+    StorePurpose.ADVANCE: _GONE | {_State.WORSE_THAN_CHECKPOINT},
+    StorePurpose.RELEASE: _NO_ROWS | {_State.FETCHING, _State.WORSE_THAN_CHECKPOINT, _State.WORSE_THAN_SNAPSHOT},
 }
 
 
@@ -93,6 +105,7 @@ def health_states(health: ReplicaHealth) -> set[ReplicaState]:
         _State.BAD_ROWS: not health.has_intact_rows,
         _State.HIDDEN_ROWS: health.hides_rows,
         _State.WORSE_THAN_SNAPSHOT: not health.may_take_snapshots,
+        _State.WORSE_THAN_CHECKPOINT: health.is_worse_than_checkpoint,
     }
     return {state for state, is_in in applies.items() if is_in}
 

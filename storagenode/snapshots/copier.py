@@ -31,6 +31,7 @@ from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.replicas.replacing.causes import Cause
 from trizone.storagenode.replicas.replacing.replacer import Replacement
 from trizone.storagenode.replicas.states import StorePurpose
+from trizone.storagenode.snapshots.bases import CheckpointBases
 from trizone.storagenode.snapshots.chunks import ChunkCopier
 from trizone.storagenode.snapshots.commit_throttle import CommitThrottle
 from trizone.storagenode.snapshots.trimming import KEEP_FOR_ALL
@@ -38,6 +39,7 @@ from trizone.storagenode.snapshots.walking import SLICE_ROWS, RowsDamaged, requi
 from trizone.storagenode.state.locked import has_deferred
 from trizone.storagenode.state.partition import PartitionMachine
 from trizone.storagenode.storage import layout
+from trizone.storagenode.storage.custody import is_relied_on
 from trizone.storagenode.storage.memory_store import MemoryStore
 from trizone.storagenode.storage.row_sums import RowWalk
 from trizone.storagenode.storage.snapshot_folder import Snapshot, SnapshotCorrupt, SnapshotReader
@@ -75,7 +77,7 @@ class SnapshotCopier:
     must hold the lock. `taken`, `last_taken_at` and `compacted` are statistics.
     """
 
-    def __init__(self, parts: NodeParts, pace: Pace) -> None:
+    def __init__(self, parts: NodeParts, pace: Pace, bases: CheckpointBases) -> None:
         self._clock = parts.clock
         self._log = parts.log
         self._reader = parts.reader
@@ -87,6 +89,8 @@ class SnapshotCopier:
         self._topology = parts.topology
         self.space = parts.space
         self.pace = pace
+        self.bases = bases
+        self._custody = parts.custody
         self._replacer = parts.replacer
         self.bulk = parts.replacer.lock
         self.taken = 0
@@ -120,11 +124,27 @@ class SnapshotCopier:
         Returns False after a lack of space or an error, and True otherwise, also if the replica has nothing to copy.
         Raises StoreBroken if the store cannot be synced.
         """
-        with containing(hosted, ReplicaWork.SNAPSHOT):
+        with containing(hosted, ReplicaWork.SNAPSHOT), self.bases.holding(hosted):
             return await self._take_and_compact(hosted, compacts)
         return False
 
-    async def _take_and_compact(self, hosted: HostedReplica, compacts: Callable[[Snapshot], bool]) -> bool:
+    @contextlib.asynccontextmanager
+    async def covering(self, hosted: HostedReplica) -> AsyncIterator[None]:
+        """Give a store that relies on its checkpoint a snapshot during the block, so that it can be replaced.
+
+        Raises StoreFull if none can be taken now.
+        """
+        with self.bases.holding(hosted):
+            if is_relied_on(hosted.store):
+                await self._flusher.flushed()  # the log may just have been released
+            if not hosted.dropped and is_relied_on(hosted.store) and not self._custody.has_current_snapshot(hosted):
+                with containing(hosted, ReplicaWork.SNAPSHOT):
+                    await self._take_and_compact(hosted, None)
+                if not (hosted.dropped or self._custody.has_current_snapshot(hosted)):
+                    raise StoreFull("the snapshot that must precede it could not be taken")
+            yield
+
+    async def _take_and_compact(self, hosted: HostedReplica, compacts: Callable[[Snapshot], bool] | None) -> bool:
         async with self.bulk:
             if not hosted.allows(StorePurpose.SNAPSHOT):
                 return True
@@ -136,7 +156,7 @@ class SnapshotCopier:
                 snapshot = await self._take(hosted)
             except (OSError, StoreError) as error:
                 return _is_excused(hosted, "no snapshot of partition %d could be taken: %s", error)
-        if snapshot is None or not use.is_valid:
+        if snapshot is None or compacts is None or not use.is_valid:
             return True
         try:
             if is_wasteful(hosted.store) or compacts(snapshot):
@@ -203,6 +223,12 @@ class SnapshotCopier:
             if still_damaged() and snapshot in self._folder.all(snapshot.partition, snapshot.replica):
                 await self._executor.run(partial(self._folder.remove, snapshot))
 
+    async def give_up_doubted(self, hosted: HostedReplica, snapshot: Snapshot) -> None:
+        """Delete a snapshot that may be intact after all, once the store's checkpoint can take its place."""
+        with self.bases.holding(hosted):
+            await self.bases.secure(hosted)
+            await self.give_up(snapshot)
+
     async def _write_snapshot(self, hosted: HostedReplica, copy: StoreCopy) -> Manifest:
         """Write `copy` to the snapshot folder and return its manifest. After an error, remove the partial files."""
         applied, encrypted = copy.applied, hosted.store.encrypted
@@ -257,13 +283,20 @@ class SnapshotCopier:
         cannot be checked here, so the peer is believed.
         A replica whose store is lost or damaged keeps the snapshot, since it could take no other.
         """
+
+        def can_take_another() -> bool:
+            return hosted.allows(StorePurpose.INTACT_SNAPSHOT) and self.space.request(snapshot.manifest.store_bytes)
+
+        if hosted.store.keys.missing:
+            if can_take_another():
+                _log.error("snapshot %s is damaged, and is taken again: a peer with the keys says so", snapshot.name)
+                with contextlib.suppress(OSError):  # the peer reports it again
+                    await self.give_up_doubted(hosted, snapshot)
+            return
         async with self.bulk:
-            can_take_another = hosted.allows(StorePurpose.INTACT_SNAPSHOT)
-            if not (can_take_another and self.space.request(snapshot.manifest.store_bytes)):
+            if not can_take_another():
                 return
             try:
-                if hosted.store.keys.missing:
-                    raise RowsDamaged("a peer with the table's keys has found that")
                 restoration, _ = await self.restore(hosted, snapshot)
                 await self._executor.run(restoration.discard)
             except (SnapshotCorrupt, RowsDamaged) as error:
@@ -274,11 +307,11 @@ class SnapshotCopier:
                 _log.warning("snapshot %s cannot be checked now: %s", snapshot.name, error)
 
     async def _sync(self, hosted: HostedReplica) -> None:
-        """Sync the store. If that fails, discard it and raise, so that the next start rebuilds it."""
+        """Sync the store. If that fails, it is repaired, or the node stops."""
         try:
             await self._executor.run(hosted.store.sync)
         except (StoreBroken, StoreFull) as error:
-            await hosted.discard_after_failed_sync(error, self._stores, self._executor)
+            await hosted.sync_failed(error, self._executor)
 
     async def restore(self, hosted: HostedReplica, snapshot: Snapshot, *, verifies: bool = True) -> Staged:
         """Build a store from a snapshot at the node's rate limit, and verify its rows if the keys are at hand.

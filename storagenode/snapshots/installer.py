@@ -349,6 +349,8 @@ class Installer:
         replica = hosted.replica
         if hosted.dropped or replica.wanted_snapshot is None or hosted.store_state.is_postponed:
             return 0
+        if hosted.store.is_stand_in and not fetch.named:  # its repair tries the checkpoint, and then asks each peer
+            return 0
         if fetch.file_node and fetch.file_position >= replica.wanted_snapshot:
             return fetch.file_node
         needs_any = replica.lacks_state and not hosted.health.is_damaged  # a repair asks each peer itself

@@ -6,6 +6,7 @@ compacts stores, and lets leaders poll the followers that are waiting for a snap
 
 A snapshot is taken either because it is *due* (`_next_due`), or because it *pays*: it lets more bytes of log be trimmed
 than it writes (`_paying`). A replica *pins* the oldest segment with entries that its last snapshot does not cover.
+A large store's checkpoint takes the place of these snapshots (`bases.py`), so it gets one only on request.
 """
 
 from __future__ import annotations
@@ -57,9 +58,9 @@ class SnapshotKeeper:
         self._clock = parts.clock
         self._log = parts.log
         self._space = parts.space
-        self._folder = parts.folder
         self._replicas = parts.replicas
         self._copier = copier
+        self._bases, self._custody = copier.bases, parts.custody
         self._trimmer = trimmer
         self._slowest = slowest
         self._damaged_segments = parts.damaged_segments
@@ -78,6 +79,11 @@ class SnapshotKeeper:
         if not hosted.dropped and hosted.partition_id not in self._wanted:
             self._wanted[hosted.partition_id] = None
             self._was_asked.set()
+
+    def want_base(self, hosted: HostedReplica) -> None:
+        """Request a newer durable state of this replica, which replaces its snapshots. A large one needs no request."""
+        if not self._bases.releases_log(hosted):
+            self.want(hosted)
 
     def is_wanted(self, hosted: HostedReplica) -> bool:
         """Return whether a requested snapshot has yet to be taken or to fail."""
@@ -133,6 +139,7 @@ class SnapshotKeeper:
             if self._grown_at.get(partition, (-1, now))[0] != position:
                 self._grown_at[partition] = position, now
                 self._slowest.watch(hosted)
+            self._bases.notice(hosted)
             live = hosted.store.space().live if self._is_sound(hosted, now) else 0
             hosted.replica.sending.starts_with_snapshot = SNAPSHOT_START_BYTES < live < self._space.free // 2
 
@@ -150,7 +157,8 @@ class SnapshotKeeper:
         pins: list[tuple[Pin, HostedReplica]] = []
         for hosted in self._replicas if log.oldest_segment < end else ():
             covered = log.snapshot_position(hosted.partition_id)
-            if (segment := log.segment_needed(hosted.partition_id, covered + 1)) is not None and segment < end:
+            segment = log.segment_needed(hosted.partition_id, covered + 1)
+            if segment is not None and segment < end and not self._bases.suits(hosted):
                 cost = inf  # unless it can take a newer snapshot
                 if self._is_sound(hosted, now) and hosted.partition.applied.position > covered:
                     cost = snapshot_cost(hosted.store.space().live, rests=self._rests(hosted))
@@ -180,11 +188,13 @@ class SnapshotKeeper:
             logged = self._copier.logged_since(hosted.partition_id)
             if hosted.partition_id in self._wanted:
                 return hosted
-            if log_outgrew_store(hosted, logged, self._settings.snapshot_log_bytes) or self._lacks_snapshot(hosted):
+            is_due = log_outgrew_store(hosted, logged, self._settings.snapshot_log_bytes)
+            is_due |= log.oldest_segment <= self._damaged_segments.newest and self._pins_damaged_segment(hosted)
+            if (is_due and not self._bases.suits(hosted)) or self._lacks_snapshot(hosted):
                 return hosted
-            if log.oldest_segment <= self._damaged_segments.newest and self._pins_damaged_segment(hosted):
-                return hosted
-        blockers = pinning(ready, log) if self._trimmer.fullness() > KEEP_FOR_ALL else []
+        if self._trimmer.fullness() <= KEEP_FOR_ALL:
+            return None
+        blockers = pinning([hosted for hosted in ready if not self._bases.releases_log(hosted)], log)
         if self._space.short and not self._space.request(sum(each.store.space().live for each in blockers)):
             return None  # the oldest segment goes only when all of them have a snapshot
         return blockers[0] if blockers else None
@@ -196,10 +206,10 @@ class SnapshotKeeper:
         return self._retry_at.get(partition, now) - sooner <= now
 
     def _lacks_snapshot(self, hosted: HostedReplica) -> bool:
-        """Return whether the replica's log is trimmed and it has no snapshot, so a power loss would cost its state."""
-        if hosted.replica.first_position == 1 or hosted.health.is_damaged:
+        """Return whether the replica's log may be trimmed beyond its snapshot, and no checkpoint takes its place."""
+        if hosted.health.is_damaged or self._custody.has_current_snapshot(hosted):
             return False
-        return self._folder.newest(hosted.partition_id, hosted.replica.replica) is None
+        return not self._bases.suits(hosted)
 
     def _pins_damaged_segment(self, hosted: HostedReplica) -> bool:
         """Return whether trimming the damaged segment needs a snapshot of this replica."""

@@ -6,6 +6,7 @@ from trizone.cluster.runtime.pace import Pace
 from trizone.cluster.settings import DEFAULT_SNAPSHOT_BYTES_PER_SECOND
 from trizone.storagenode.core.load_level import NodeJob
 from trizone.storagenode.replicas.node_parts import NodeParts
+from trizone.storagenode.snapshots.bases import CheckpointBases
 from trizone.storagenode.snapshots.copier import SnapshotCopier
 from trizone.storagenode.snapshots.installer import Installer
 from trizone.storagenode.snapshots.keeper import SnapshotKeeper
@@ -31,9 +32,12 @@ class Snapshots:
             is_urgent=self.trimmer.is_urgent,
             limits_idle=rate != DEFAULT_SNAPSHOT_BYTES_PER_SECOND,
         )
-        self.copier = SnapshotCopier(parts, pace)
+        bases = CheckpointBases(parts, self.trimmer)
+        self.copier = SnapshotCopier(parts, pace, bases)
         self.slowest = SlowestReplicas(parts)
         self.keeper = SnapshotKeeper(parts, self.copier, self.trimmer, self.slowest)
         self.source = SnapshotSource(parts, self.copier, self.trimmer, self.keeper)
         self.installer = Installer(parts, self.copier)
-        self.loops = (self.keeper.run, self.source.run)
+        self.loops = [self.keeper.run, self.source.run]
+        if not parts.settings.ephemeral:
+            self.loops.append(bases.run)

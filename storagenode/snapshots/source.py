@@ -54,7 +54,7 @@ STALE_SHARE: Final = 1 / 8
 """A snapshot is renewed for a follower once the log after it exceeds this share of the store, and `STALE_BYTES`."""
 STALE_BYTES: Final = 4 << 20
 READ_ERRORS_MAX: Final = 10
-"""Read errors in one transfer before its snapshot is deleted. Until the next one, a power loss costs the state."""
+"""Read errors in one transfer before its snapshot is deleted."""
 
 _Reply = replication_pb2.SnapshotReply
 _log = logging.getLogger(__name__)
@@ -176,6 +176,7 @@ class SnapshotSource:
 
     async def _answer_with_snapshot(self, hosted: HostedReplica, request: replication_pb2.SnapshotRequest) -> _Reply:
         """Return the next chunk, opening a transfer if needed. Ask for a new snapshot if none is usable."""
+        self._copier.bases.offer(hosted)
         sending = self._sending.get(request.partition)
         if sending is None or sending.manifest != request.manifest:
             sending = await self._begin(hosted, request)
@@ -200,7 +201,10 @@ class SnapshotSource:
                 return _Reply(state=_Reply.PACED)
             _log.error("a snapshot is rebuilt for a follower: %s", error)
             self._close(request.partition)
-            await self._copier.give_up(sending.reader.snapshot)
+            if isinstance(error, OSError):
+                await self._copier.give_up_doubted(hosted, sending.reader.snapshot)
+            else:
+                await self._copier.give_up(sending.reader.snapshot)
             self._keeper.want(hosted)
             return _Reply(state=_Reply.PREPARING)
         return _Reply(state=_Reply.CHUNK, manifest=sending.manifest if restarted else b"", chunk=chunk, data=data)

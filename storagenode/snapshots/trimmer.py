@@ -24,6 +24,7 @@ from trizone.storagenode.snapshots.trimming import (
     adapted_bound,
     first_needed,
 )
+from trizone.storagenode.storage.custody import is_relied_on
 
 LIVE_TIMEOUT_S: Final = 5.0
 """A node that answered a beat (the heartbeat between two nodes) within this time is live."""
@@ -39,6 +40,7 @@ class LogTrimmer:
         self._flusher = parts.flusher
         self._space = parts.space
         self._folder = parts.folder
+        self._custody = parts.custody
         self._replicas = parts.replicas
         self._peers = parts.peers
         self._damaged_segments = parts.damaged_segments
@@ -87,16 +89,18 @@ class LogTrimmer:
             stored = {
                 hosted: hosted.store.space().live for hosted in self._replicas if hosted.allows(StorePurpose.SNAPSHOT)
             }
-            self._adapt_bound(self._space.log_bound, sum(stored.values()), self._spare_bytes(stored))
+            large = [stored.pop(hosted) for hosted in list(stored) if is_relied_on(hosted.store)]
+            largest = max(large, default=0)  # only its rebuild or compaction needs a long log
+            self._adapt_bound(self._space.log_bound, sum(stored.values()) + largest, self._spare_bytes(stored, largest))
         self._release_log_replica_entries()
         self.trim()
 
-    def _spare_bytes(self, stored: dict[HostedReplica, int]) -> int:
-        """Return the free space that the log may take, given each store's size.
+    def _spare_bytes(self, stored: dict[HostedReplica, int], largest: int) -> int:
+        """Return the free space that the log may take, given the stores with snapshots, and the largest other one.
 
         The log cannot be trimmed without room for every store's snapshot to catch up, and for a repair of the largest.
         """
-        needed = self._settings.disk_reserve_bytes + 2 * max(stored.values(), default=0)
+        needed = self._settings.disk_reserve_bytes + 2 * max(largest, *stored.values(), 0)
         for hosted, live in stored.items():
             snapshot = self._folder.newest(hosted.partition_id, hosted.replica.replica)
             needed += live if snapshot is None else max(0, live - snapshot.manifest.store_bytes)
@@ -151,10 +155,10 @@ class LogTrimmer:
             if hosted is None:  # it is being opened or dropped
                 needed = log.snapshot_position(partition) + 1
             else:
-                needed = first_needed(hosted, log, self._sent(partition), keeps_for)
+                needed = first_needed(hosted, self._custody, self._sent(partition), keeps_for)
             segment = log.segment_needed(partition, needed)
             floor = floor if segment is None else min(floor, segment)
-            own = needed if hosted is None else first_needed(hosted, log, None, None)
+            own = needed if hosted is None else first_needed(hosted, self._custody, None, None)
             own_segment = log.segment_needed(partition, own)
             damage_floor = damage_floor if own_segment is None else min(damage_floor, own_segment)
         return max(floor, damage_floor)

@@ -4,8 +4,7 @@ All partitions of a node share one log, which is deleted from its start in whole
 `keeper` act on these rules.
 
 A segment may be trimmed when all its entries are:
-- applied and covered by a durable local snapshot. If a restart finds the snapshot damaged, the state is rebuilt from
-  the log, which must stay until then;
+- applied, and covered by a local snapshot or by a checkpoint that is relied on (`storage/custody.py`);
 - matched by the followers. Under half the log's bound all followers count, above half only live ones, and above three
   quarters none, so lagging followers get a snapshot;
 - older than `log_keep_seconds`, within which a retried write is answered from its entry, unless the log is above three
@@ -28,6 +27,7 @@ from typing import Final, NamedTuple
 from trizone.storagenode.log.node_log import NodeLog
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.peers import replica_on
+from trizone.storagenode.storage.custody import Custody
 
 KEEP_FOR_ALL: Final = 1 / 2
 """Up to this share of the log's bound (`log_bytes_max`), entries are kept for every follower that lacks them."""
@@ -78,7 +78,7 @@ class SegmentAges:
 
 
 def first_needed(
-    hosted: HostedReplica, log: NodeLog, sending: SentSnapshot | None, keeps_for: Callable[[int], bool] | None
+    hosted: HostedReplica, custody: Custody, sending: SentSnapshot | None, keeps_for: Callable[[int], bool] | None
 ) -> int:
     """Return the first position of a replica's log that must not be trimmed.
 
@@ -89,7 +89,7 @@ def first_needed(
     replica = hosted.replica
     if replica.lacks_state and not hosted.is_halted:  # a halted one has stopped applying, but has kept its store
         return 0
-    needed = min(log.snapshot_position(hosted.partition_id), replica.applied) + 1
+    needed = min(custody.trimmable(hosted), replica.applied) + 1
     # If another replica leads, that one sends the entries, so a nearly full log need not keep them.
     if sending is not None and (keeps_for is not None or replica.role == "leader" or not replica.leader):
         needed = min(needed, _received_through(hosted, sending) + 1)

@@ -2,7 +2,7 @@
 
 The leader asks for a *plan*: to copy the rows into one store for each of two *child* partitions. It then logs the
 *seal*, which closes this partition; applying it sets `partition.split` and `lineage.seal`. The replica now opens the
-children and *endows* them, which makes the copies their stores. Once they have snapshots (`children_durable`), it
+children and *endows* them, which makes the copies their stores. Once those are durable (`children_durable`), it
 *releases* its own items, and `lineage.released_at` is no longer 0. `participants.py` starts `run`, and passes the
 leader's polls to `prepare` and `status`.
 
@@ -42,7 +42,7 @@ CHECK_SECONDS: Final = 0.5
 RETRY_SECONDS: Final = 2.0
 """The pause after a step failed, such as on a full disk."""
 COPIES: Final = 2
-"""A split needs space for the partition this many times: for the children's stores, and for their snapshots."""
+"""A split needs space for the partition this many times: for the children's stores, and for snapshots."""
 
 _log = logging.getLogger(__name__)
 

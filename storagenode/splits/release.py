@@ -30,21 +30,20 @@ KEPT: Final = frozenset({layout.META, layout.CHANGE})
 
 
 class Release:
-    """The steps, in order: snapshots of the children, a store without their rows, and a snapshot of that store."""
+    """The steps, in order: durable states of the children, a store without their rows, and a snapshot of that store."""
 
     def __init__(self, parts: NodeParts, copies: LiveCopies, copier: SnapshotCopier) -> None:
         self._copies = copies
         self._copier = copier
-        self._folder = parts.folder
-        self._log = parts.log
+        self._custody = parts.custody
         self._replacer = parts.replacer
 
     async def secure(self, children: Sequence[HostedReplica]) -> bool:
-        """Take each child's first snapshot. Returns whether all would survive a power loss without their parent."""
+        """Give each child a snapshot or a relied-on checkpoint. Return whether all could do without their parent."""
         for child in children:
-            if not self._snapshot_position(child):
-                await self._copier.take(child)
-        return all(map(self._snapshot_position, children))
+            if not self._base_position(child):
+                await self._renew_base(child)
+        return all(map(self._base_position, children))
 
     async def shrink_store(self, parent: HostedReplica) -> None:
         """Replace the store with a copy of its metadata and change rows. Raises OSError, StoreError."""
@@ -54,15 +53,16 @@ class Release:
             while not copy.rows.complete:
                 await copy.advance()
             build = partial(_finish, parent, copy)
-            await self._replacer.replace(
-                parent, Replacement(Cause.PARENT, build, lambda: parent.partition.split is not None)
-            )
+            async with self._copier.covering(parent):
+                await self._replacer.replace(
+                    parent, Replacement(Cause.PARENT, build, lambda: parent.partition.split is not None)
+                )
 
     async def shrink_snapshot(self, parent: HostedReplica) -> bool:
         """Replace a snapshot that may hold the children's rows. Return False only if that was tried and failed."""
         if self.is_complete(parent) or self.needs_entry(parent):
             return True
-        await self._copier.take(parent)
+        await self._renew_base(parent)
         return self.is_complete(parent)
 
     def needs_entry(self, parent: HostedReplica) -> bool:
@@ -74,17 +74,16 @@ class Release:
 
     def is_complete(self, parent: HostedReplica) -> bool:
         """Whether the children are durable, and neither the store nor the snapshot holds their rows."""
-        return parent.splitting.children_durable and 0 < parent.partition.lineage.released_at < self._snapshot_position(
-            parent
-        )
+        released_at = parent.partition.lineage.released_at
+        return parent.splitting.children_durable and 0 < released_at < self._base_position(parent)
 
-    def _snapshot_position(self, hosted: HostedReplica) -> int:
-        """Return the position of the newest snapshot that the log has recorded; 0 if there is none."""
-        if hosted.dropped:
-            return 0
-        recorded = self._log.snapshot_position(hosted.partition_id)
-        snapshots = self._folder.all(hosted.partition_id, hosted.replica.replica)
-        return max((each.position for each in snapshots if each.position <= recorded), default=0)
+    async def _renew_base(self, hosted: HostedReplica) -> None:
+        bases = self._copier.bases
+        await (bases.secure(hosted) if bases.releases_log(hosted) else self._copier.take(hosted))
+
+    def _base_position(self, hosted: HostedReplica) -> int:
+        """Return the position of the newest state that would survive a power cut; 0 if there is none."""
+        return 0 if hosted.dropped else self._custody.base_position(hosted)
 
 
 async def _finish(parent: HostedReplica, copy: LiveCopy) -> Staged | None:

@@ -17,7 +17,6 @@ from typing import Final
 
 from trizone.cluster.runtime.disk import Disk, File
 from trizone.cluster.runtime.lmdb_lock import allocate_lock_file
-from trizone.storagenode.storage.checkpoints.keeping import revoke_for_swap
 from trizone.storagenode.storage.checkpoints.pages import DATA_FILE
 from trizone.storagenode.storage.integrity.verified_reads import Row, Transaction
 from trizone.storagenode.storage.lmdb_copy import PACKED_MAGIC, Unpacker
@@ -34,7 +33,7 @@ _LOCK_SUFFIX: Final = "-lock"
 class LmdbRestoration:
     """Builds a new environment file beside the current one, then renames it into place.
 
-    Open handles keep the old file. The store has no checkpoint afterwards, so nothing here has to survive a power cut.
+    Open handles keep the old file. A snapshot or the log covers the swap, so nothing here has to survive a power cut.
     """
 
     def __init__(
@@ -134,7 +133,7 @@ class LmdbRestoration:
         assert isinstance(into, LmdbStore)
         file = f"{self._folder}/{DATA_FILE}"
         self._disk.make_directory(self._folder)  # a store that is still in memory has none
-        revoke_for_swap(into.checkpoints)  # a serving node has done so in a thread
+        assert into.checkpoints is None or not into.checkpoints.is_pinning, "its record would name the wrong file"
         self._disk.rename(self._path, file, is_unsynced=True)
         into.swap(self._store, file)
 

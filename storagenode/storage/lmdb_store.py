@@ -2,7 +2,7 @@
 
 The store is one sorted map of rows, whose kinds `layout` defines. Commits are not synced. After a killed process the
 environment is intact, and the log is replayed from its applied position. After a crash of the machine it returns to its
-checkpoint (`storage.checkpoints`), or is thrown away if it has none.
+checkpoint (`storage.checkpoints`), or is thrown away if it has none (`storage.custody`).
 
 LMDB has no checksums, so three checks guard against rows that damage hides. A read verifies the rows beside its key or
 range (`integrity.verified_reads`). *Tallies*, sums over small groups of rows other than items, prove that a group is
@@ -57,7 +57,7 @@ from trizone.storagenode.storage.row_sums import (
     row_hash,
     verify_row,
 )
-from trizone.storagenode.storage.store import Applied, OperationIdRow, Space, StoreBroken, StoreError, WriteBatch
+from trizone.storagenode.storage.store import Applied, OperationIdRow, Space, Store, StoreBroken, StoreError, WriteBatch
 
 EXAMINED_ENTRIES: Final = 16
 """Writes ask whether a small store has become large only once in so many log entries."""
@@ -85,6 +85,7 @@ class LmdbStore:
         syncs: bool = True,
         disk: Disk | None = None,
         large: LargeStores = LargeStores(),  # noqa: B008
+        is_relied_on: bool = False,
     ) -> None:
         """Open the store at `path`, or create it in an existing folder.
 
@@ -95,6 +96,7 @@ class LmdbStore:
         - `syncs`: if False, `sync` does nothing, and there are no checkpoints.
         - `disk`: the store is a replica's own, and has checkpoints on this disk.
         - `large`: the rule by which it is large.
+        - `is_relied_on`: the log relies on its checkpoint, whatever the record says.
 
         Raises StoreBroken if it is damaged or another replica's, and StoreUnknown if a newer version of Trizone wrote
         it.
@@ -111,15 +113,18 @@ class LmdbStore:
         self._is_deflated = False  # whether its format row allows deflated rows
         self._disk = (disk or later_on) if syncs else None
         self.checkpoints: Checkpoints | None = None
+        self.is_stand_in = False
         self._walk_lock = threading.Lock()  # held while a slice of a walk runs in another thread
         self._sum = RowSum()
         self.keys, self.encrypted = ReplicaKeys(), False
         try:
-            self._keep_checkpoints(path)
+            self._keep_checkpoints(path, is_relied_on=is_relied_on)
             self.encrypted = self._raw_meta_row(layout.ENCRYPTION_KEY) is not None
             self._claim(partition, replica, copied=copied)
             self._applied = self._load_applied()
             self._sum = load_sum(self, self._applied.position)
+            if self.checkpoints is not None:
+                self.checkpoints.opened_at(self._applied.position)
         except CorruptItem as error:
             self._environment.close()
             raise StoreBroken(str(error)) from error
@@ -375,20 +380,22 @@ class LmdbStore:
 
     def persist(self) -> None:
         """Move the rows from memory to the disk, unless they are there. Raises StoreError."""
-        self._on_disk()
+        if not self.is_stand_in:
+            self._on_disk()
 
     def _on_disk(self) -> Environment:
         """Return the LMDB environment, after moving a store that is still in memory to the disk."""
         if isinstance(self._environment, MemoryEnvironment):
+            assert not self.is_stand_in, "the folder holds the real store"
             self._environment = self._environment.to_disk(FIRST_MAP_BYTES)
             self.pages = self._environment.pages
             self._keep_checkpoints(self._environment.path)
         return self._environment
 
-    def _keep_checkpoints(self, folder: str) -> None:
+    def _keep_checkpoints(self, folder: str, *, is_relied_on: bool = False) -> None:
         if self._disk is not None and isinstance(self._environment, Environment):
             self.checkpoints = self._environment.keep_checkpoints(self._disk, folder)
-            self.checkpoints.resume()
+            self.checkpoints.resume(is_relied_on=is_relied_on)
 
     def sync(self) -> None:
         """Make everything on the disk durable."""
@@ -419,13 +426,19 @@ class LmdbStore:
         """Pin the present state of the file, so that it can be sent as it lies there."""
         return self._on_disk().pin_file(layout.decode_applied(self.row(layout.APPLIED_KEY)))
 
-    def swap(self, other: LmdbStore, file: str) -> None:
-        """Exchange contents with `other`, whose file was renamed to `file`. The other store may then only be closed."""
+    def take_over(self, other: Store) -> None:
+        """Exchange contents with `other`, which may then only be closed."""
+        assert isinstance(other, LmdbStore)
         self._end_walk()
         self._environment, other._environment = other._environment, self._environment
         self._applied, self._sum, other._sum = other._applied, other._sum, self._sum
         self.encrypted, self._is_deflated, self.pages = other.encrypted, other._is_deflated, other.pages
+        self.checkpoints, self.is_stand_in = other.checkpoints, other.is_stand_in
         self._is_large, self._examine_at = False, 0
+
+    def swap(self, other: LmdbStore, file: str) -> None:
+        """As `take_over`, for a new store whose file was renamed to `file`."""
+        self.take_over(other)
         self._on_disk().renamed(file)
         if self._disk is not None:  # the caller has revoked the checkpoint, so no `resume` is needed, which could fail
             self.checkpoints = self._on_disk().keep_checkpoints(self._disk, file.rpartition("/")[0])

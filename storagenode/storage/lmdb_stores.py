@@ -13,9 +13,17 @@ from collections.abc import Callable
 from trizone.cluster.runtime.disk import Disk
 from trizone.cluster.runtime.lmdb_lock import allocate_lock_file
 from trizone.cluster.runtime.lmdb_structure import structural_damage
-from trizone.storagenode.core.store_errors import is_out_of_space
+from trizone.storagenode.core.store_errors import StoreBroken, is_out_of_space
 from trizone.storagenode.storage.begun_stores import BegunStores
-from trizone.storagenode.storage.checkpoints.record import remove_record, roll_back
+from trizone.storagenode.storage.checkpoints.pages import DATA_FILE
+from trizone.storagenode.storage.checkpoints.record import (
+    RecordKind,
+    kind_of,
+    read_record,
+    remove_record,
+    roll_back,
+    uncache_store,
+)
 from trizone.storagenode.storage.large_stores import LargeStores
 from trizone.storagenode.storage.lmdb_restoration import RESTORED_FILE, LmdbRestoration
 from trizone.storagenode.storage.lmdb_store import LmdbStore
@@ -58,6 +66,23 @@ class LmdbStores:
         self._begun.add(partition, replica)
         path = self._path(partition, replica)
         return LmdbStore(path, partition, replica, later_on=self._disk, syncs=self._syncs, large=self.large)
+
+    def stand_in(self, partition: int, replica: int) -> LmdbStore:
+        """An empty store that stays in memory, and leaves the replica's folder alone."""
+        store = LmdbStore(self._path(partition, replica), partition, replica, later_on=self._disk, large=self.large)
+        store.is_stand_in = True
+        return store
+
+    def reopen(self, partition: int, replica: int) -> LmdbStore:
+        """Return a closed store to its checkpoint, check its pages as the disk has them, and open it."""
+        if not self._disk.exists(f"{(path := self._path(partition, replica))}/{DATA_FILE}"):
+            raise StoreBroken("its file is missing")
+        uncache_store(self._disk, path)
+        self.roll_back(partition, replica)  # without a valid record, the newest state may still prove intact
+        if damage := self.structural_damage(partition, replica):
+            raise StoreBroken(damage)
+        allocate_lock_file(self._disk, path)
+        return LmdbStore(path, partition, replica, disk=self._disk, large=self.large, is_relied_on=True)
 
     def has_begun(self, partition: int, replica: int) -> bool:
         """Whether the replica's store began in memory, in this run or an earlier one."""
@@ -103,10 +128,18 @@ class LmdbStores:
                 raise
             return False
 
-    def forget_checkpoints(self) -> None:
-        """Durably remove the checkpoints of all stores, which are closed."""
-        for ids in self.existing():
-            remove_record(self._disk, self._path(*ids))
+    def record_kind(self, partition: int, replica: int) -> RecordKind:
+        """What the record of a closed store's checkpoint says."""
+        try:
+            return kind_of(read_record(self._disk, self._path(partition, replica)))
+        except OSError as error:
+            if error.errno != errno.EIO:
+                raise
+            return RecordKind.DAMAGED
+
+    def forget_checkpoint(self, partition: int, replica: int) -> None:
+        """Durably remove the checkpoint of a closed store."""
+        remove_record(self._disk, self._path(partition, replica))
 
     def clear_staged(self) -> None:
         """Delete the staged and partly restored stores that an earlier process left."""

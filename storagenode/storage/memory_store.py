@@ -26,6 +26,7 @@ from trizone.storagenode.storage.store import (
     CopyProgress,
     OperationIdRow,
     Space,
+    Store,
     StoreBroken,
     StoreError,
     WriteBatch,
@@ -39,7 +40,7 @@ class MemoryStore:
 
     checkpoints: Checkpoints | None = None
     pages = IN_MEMORY
-    is_large = False
+    is_large = is_stand_in = False
 
     def __init__(self) -> None:
         self._rows: dict[bytes, bytes] = {}
@@ -193,8 +194,9 @@ class MemoryStore:
         self._sum = load_sum(self, self._applied.position)
         self.encrypted = layout.ENCRYPTION_KEY in self._rows
 
-    def take_over(self, other: MemoryStore) -> None:
+    def take_over(self, other: Store) -> None:
         """Adopt the other store's rows. The other store must not be used again."""
+        assert isinstance(other, MemoryStore)
         self._sum.void()
         self._rows, self._keys, self._applied, self._sum = other._rows, other._keys, other._applied, other._sum
         self._size, self.encrypted = other._size, other.encrypted

@@ -8,10 +8,9 @@ write. `starts` counts consecutive runs that ended early, because LMDB may abort
 stays empty if the last run was ended from outside, as for its memory or a forbidden system call, which says nothing
 against the stores. Each run follows this order:
 
-1. `last_stop`, then read the log. If that is complete and the stop is not `trusted`, roll every environment back to
-   its checkpoint, or discard it.
-2. `forget_clean`, then truncate a torn last batch of the log. A process killed here leaves the old boot id, so the next
-   run repeats the step.
+1. `last_stop`, then read the log. If that is complete, `forget_clean`, and truncate a torn last batch.
+2. Roll back or discard the environments that are not `trusted` (`custody.py`). A process killed here leaves the old
+   boot id, so the next run repeats the step.
 3. `record_running`: from here on, environments may hold unsynced data.
 4. Serve.
 5. Sync every environment, and call `record_clean` only if all succeeded.
@@ -24,7 +23,6 @@ from typing import Final
 
 from trizone.cluster.runtime.disk import Disk
 from trizone.cluster.runtime.files import read_file, replace_file
-from trizone.storagenode.storage.store import StoreBroken, StoreError, Stores
 
 _BOOT: Final = "boot"
 _MOUNT: Final = "mount"
@@ -97,14 +95,6 @@ def _unsteady(disk: Disk, directory: str) -> int:
     return int(content) if content.isdigit() else 0
 
 
-def discard_untrusted(stop: LastStop, stores: Stores) -> None:
-    """Throw away what may be damaged: after a power cut the writes since each checkpoint, and else whole stores."""
-    if not stop.trusted:
-        for partition, replica in stores.existing():
-            if stop is not LastStop.MACHINE_CRASHED or not stores.roll_back(partition, replica):
-                stores.discard(partition, replica)
-
-
 def record_running(disk: Disk, directory: str) -> None:
     """Durably record this boot and mount, and remove `clean`. Call it before the first write to an environment."""
     replace_file(disk, directory, _MOUNT, disk.mount_id(directory).encode())
@@ -122,18 +112,3 @@ def forget_clean(disk: Disk, directory: str) -> None:
 def record_clean(disk: Disk, directory: str) -> None:
     """Record a clean stop. Call it after the last write, when every environment was synced."""
     replace_file(disk, directory, _CLEAN, b"")
-
-
-def discard_unsynced(stores: Stores, partition: int, replica: int, cause: StoreError) -> StoreBroken:
-    """Discard the closed store, and return the error that stops the node. Blocks.
-
-    After a failed sync the kernel may have dropped its pages, and reports that only once.
-    """
-    failure = f"the store of partition {partition} could not be made durable ({cause})"
-    try:
-        stores.discard(partition, replica)
-    except OSError as error:
-        return StoreBroken(f"{failure}, and removing it failed too ({error}): check the disk and restart the machine")
-    return StoreBroken(
-        f"{failure} and was thrown away: start the node again, and it is rebuilt from its snapshot and the log"
-    )

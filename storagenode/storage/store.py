@@ -16,6 +16,7 @@ from typing import Final, NamedTuple, Protocol
 
 from trizone.storagenode.core.store_errors import ReadInterrupted, StoreBroken, StoreError, StoreFull
 from trizone.storagenode.storage.checkpoints.keeping import Checkpoints
+from trizone.storagenode.storage.checkpoints.record import RecordKind
 from trizone.storagenode.storage.encrypted_rows import ItemPage, ReplicaKeys
 from trizone.storagenode.storage.large_stores import LargeStores
 from trizone.storagenode.storage.paging.lookups import StorePages
@@ -39,6 +40,7 @@ __all__ = [
     "StoreError",
     "StoreFull",
     "Stores",
+    "Swap",
     "WriteBatch",
 ]
 
@@ -190,6 +192,8 @@ class Store(StoreRows, Protocol):
     """Tells which pages of its present file are not in memory."""
     checkpoints: Checkpoints | None
     """The checkpoints of its present file; None in memory, before it is installed, and if it never syncs."""
+    is_stand_in: bool
+    """Whether it is empty, and only holds the place of a store that is closed until it has been verified."""
     is_large: bool
     """Whether it has reached `large_store_bytes`. It then stays large until it is reopened or replaced.
 
@@ -228,12 +232,32 @@ class Store(StoreRows, Protocol):
         """Start a point-in-time copy, of only the rows if `packed`. Call it on the thread that calls `write`."""
         ...
 
+    def take_over(self, other: Store) -> None:
+        """Take the contents and checkpoints of the same replica's other store, which then only needs closing."""
+        ...
+
     def close(self) -> None:
         """Close without syncing. No scan may be open."""
         ...
 
 
-class Restoration(Protocol):
+class Swap(Protocol):
+    """Owns an open store that is to take the place of a replica's present one."""
+
+    def swap(self, into: Store) -> None:
+        """Install the opened store: `into`, the replica's current store, takes over its contents.
+
+        Call it on the store's writer thread, while neither store has a running scan or sync, and `into` has no
+        checkpoint.
+        """
+        ...
+
+    def discard(self) -> None:
+        """Free the new store, or after `swap` the previous contents. Any thread may call it, also repeatedly."""
+        ...
+
+
+class Restoration(Swap, Protocol):
     """Builds a store from a copy of any replica of the same partition. All calls block."""
 
     def decode(self, data: bytes, sync_bytes: int = SYNC_BYTES) -> Callable[[], None]:
@@ -259,27 +283,16 @@ class Restoration(Protocol):
         """Instead of `decode` and `open`: a store that has applied nothing yet."""
         ...
 
-    def swap(self, into: Store) -> None:
-        """Install the opened store: `into`, the replica's current store, takes over its contents.
-
-        Call it on the store's writer thread, while neither store has a running scan or sync.
-        """
-        ...
-
-    def discard(self) -> None:
-        """Free the new store, or after `swap` the previous contents. Any thread may call it, also repeatedly."""
-        ...
-
 
 class Staged(NamedTuple):
     """A new store, and the means to put it in place."""
 
-    restoration: Restoration
+    restoration: Swap
     store: Store
 
 
 class Stores(Protocol):
-    """The stores of a node's replicas."""
+    """The stores of a node's replicas. Only `custody.py` may call the methods that destroy or roll back a state."""
 
     large: LargeStores
     """Which stores are large. The node sets it before it opens any."""
@@ -291,6 +304,17 @@ class Stores(Protocol):
     def begin(self, partition: int, replica: int) -> Store:
         """An empty store for a new replica whose first log record is durable. It is only in memory until it grows or
         is persisted or copied. Waits for no sync. Raises OSError."""
+        ...
+
+    def stand_in(self, partition: int, replica: int) -> Store:
+        """An empty store that stays in memory, for a replica whose own store is closed."""
+        ...
+
+    def reopen(self, partition: int, replica: int) -> Store:
+        """Return a closed store to its checkpoint, check its pages as the disk has them, and open it as relied on.
+
+        Raises StoreError, OSError.
+        """
         ...
 
     def has_begun(self, partition: int, replica: int) -> bool:
@@ -322,11 +346,15 @@ class Stores(Protocol):
         ...
 
     def roll_back(self, partition: int, replica: int) -> bool:
-        """Return a closed store to its checkpoint after a power cut; False if it has none. Raises OSError."""
+        """Return a closed store to its checkpoint; False if it has none. Raises OSError."""
         ...
 
-    def forget_checkpoints(self) -> None:
-        """Durably remove the checkpoints of all stores, which are closed. Raises OSError."""
+    def record_kind(self, partition: int, replica: int) -> RecordKind:
+        """What the record of a closed store's checkpoint says. Raises OSError."""
+        ...
+
+    def forget_checkpoint(self, partition: int, replica: int) -> None:
+        """Durably remove the checkpoint of a closed store. Raises OSError."""
         ...
 
     def clear_staged(self) -> None:

@@ -2,7 +2,8 @@
 
 Stores are not synced as they are written. A *checkpoint* is a synced state inside a store's LMDB file, to which it
 returns after a power cut. It *pins* its pages, so the file grows while it is written. *Revoking* gives the checkpoint
-up and frees them. A store is *unsaved* if no checkpoint has its latest writes.
+up and frees them. A store is *unsaved* if no checkpoint has its latest writes. A checkpoint that the log *relies on* is
+never revoked: the replica's entries are *held* back instead, until the next one is durable.
 
 One loop watches the stores and revokes. Another takes checkpoints, one at a time, so a slow sync holds up neither.
 Between checkpoints, it writes back the pages of stores that a bulk load fills, so that they do not reach the disk all
@@ -12,8 +13,9 @@ at once. Other stores are left alone, since clients may soon write the same page
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable
+from collections.abc import Awaitable
 from dataclasses import dataclass, replace
+from math import inf
 from typing import Final
 
 from trizone.storagenode.core.store_errors import StoreBroken, StoreFull
@@ -24,6 +26,7 @@ from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.replicas.states import StorePurpose
 from trizone.storagenode.storage.checkpoints.keeping import Checkpoints
 from trizone.storagenode.storage.checkpoints.schedule import CheckpointStep, Schedule, Unsaved
+from trizone.storagenode.storage.store import WriteBatch
 
 CHECK_INTERVAL_S: Final = 0.2
 ENTRIES_PER_CHECK: Final = 16
@@ -34,6 +37,7 @@ SWEPT_PER_CHECK: Final = 100
 PAUSE_S: Final = 0.02
 """Between two checkpoints, so that thousands of them leave the disk to the log."""
 RETRY_INTERVAL_S: Final = 5.0
+HOLD_POLL_INTERVAL_S: Final = 0.01
 
 
 @dataclass(slots=True)
@@ -56,7 +60,7 @@ class Checkpointing:
         self._seen: dict[int, _Seen] = parts.replicas.notes()
         self._due: dict[int, float] = parts.replicas.notes()  # by partition: pinned bytes as a share of its budget
         self._loaded: dict[int, Checkpoints] = parts.replicas.notes()  # the stores that await a write-back
-        self._syncing: HostedReplica | None = None
+        self._held: set[HostedReplica] = set()
         self._wanted = asyncio.Event()
 
     async def run_checks(self) -> None:
@@ -73,7 +77,7 @@ class Checkpointing:
                         await self._check(hosted, checkpoints)
 
     def _is_busy(self, hosted: HostedReplica) -> bool:
-        if (checkpoints := hosted.store.checkpoints) is not None and checkpoints.has_loaded:
+        if (checkpoints := hosted.store.checkpoints) is not None and (checkpoints.has_loaded or checkpoints.is_wanted):
             return True
         seen = self._seen.get(hosted.partition_id)
         return seen is None or hosted.store.applied().position - seen.position >= ENTRIES_PER_CHECK
@@ -88,13 +92,51 @@ class Checkpointing:
             seen.unsaved_since = now
         if now < seen.not_before:
             return
-        is_allowed = hosted.allows(StorePurpose.CHECKPOINT)
+        is_allowed = _may_take(hosted, checkpoints)
         action = self._decide(hosted, checkpoints, seen, now) if is_allowed else CheckpointStep.REVOKE
-        if action is CheckpointStep.REVOKE and checkpoints.is_pinning:
+        if action is CheckpointStep.HOLD:
+            self._hold(hosted, checkpoints)
+        elif action is CheckpointStep.REVOKE and checkpoints.is_pinning and not checkpoints.is_relied_on:
             self._due.pop(hosted.partition_id, None)
             seen.unsaved_since = None
-            with checkpoints.suspended():
-                await self._run(hosted, checkpoints.revoke)
+            await self._await(hosted, self._parts.custody.revoke(hosted, self._parts.executor))
+
+    def _hold(self, hosted: HostedReplica, checkpoints: Checkpoints) -> None:
+        """Have the replica apply nothing more until its checkpoint is current. Reads go on meanwhile."""
+        if hosted not in self._held:
+            self._held.add(hosted)
+            self._parts.tasks.essential(self._hold_until_current(hosted, checkpoints))
+
+    async def _hold_until_current(self, hosted: HostedReplica, checkpoints: Checkpoints) -> None:
+        queue, ended = hosted.applying, asyncio.Event()
+
+        async def wait(_batch: WriteBatch) -> None:
+            await ended.wait()
+
+        queue.gatherers += 1
+        queue.mirrors.append(wait)
+        try:
+            while checkpoints is hosted.store.checkpoints and checkpoints.is_relied_on:
+                queue.flush()  # these entries are answered, so a read would apply them
+                if checkpoints.is_current or not _may_take(hosted, checkpoints) or self._is_failing(hosted):
+                    break
+                self._queue(hosted, inf)
+                await asyncio.sleep(HOLD_POLL_INTERVAL_S)
+        finally:
+            queue.mirrors.remove(wait)
+            queue.gatherers -= 1
+            ended.set()
+            checkpoints.delays_resize = False  # the next write resizes the map, or asks again
+            self._held.remove(hosted)
+
+    def _is_failing(self, hosted: HostedReplica) -> bool:
+        """Return whether the last attempt has failed, so that waiting for the next would stall the partition."""
+        lacks_space = self._parts.clock.boottime() < self._seen[hosted.partition_id].not_before
+        return lacks_space or hosted.errors.is_failing(ReplicaWork.CHECKPOINT)
+
+    def _queue(self, hosted: HostedReplica, urgency: float) -> None:
+        self._due[hosted.partition_id] = urgency
+        self._wanted.set()
 
     def _decide(
         self, hosted: HostedReplica, checkpoints: Checkpoints, seen: _Seen, now: float
@@ -107,12 +149,12 @@ class Checkpointing:
             self._cannot_read(hosted, error)
             return None
         age_s, idle_s = now - seen.unsaved_since, now - seen.applied_at
-        is_large = hosted.store.is_large
-        store = Unsaved(live, pinned, checkpoints.is_pinning, age_s, idle_s, checkpoints.delays_resize, is_large)
+        is_wanted = checkpoints.is_wanted or not checkpoints.base_position
+        flags = checkpoints.delays_resize, hosted.store.is_large, checkpoints.is_relied_on, is_wanted
+        store = Unsaved(live, pinned, checkpoints.is_pinning, age_s, idle_s, *flags)
         action = self._schedule.decide(store, short_of_space=self._parts.space.short)
-        if action is CheckpointStep.TAKE and hosted is not self._syncing:
-            self._due[hosted.partition_id] = pinned / self._schedule.budget_bytes(live)
-            self._wanted.set()
+        if action is CheckpointStep.TAKE and checkpoints.may_begin:
+            self._queue(hosted, pinned / self._schedule.budget_bytes(live) + (checkpoints.is_relied_on and is_wanted))
         if checkpoints.has_loaded:
             self._loaded[hosted.partition_id] = checkpoints
             self._wanted.set()
@@ -138,24 +180,24 @@ class Checkpointing:
             checkpoints, hosted = self._loaded.pop(partition, None), self._parts.replicas.get(partition)
             if checkpoints is not None and hosted is not None and hosted.store.checkpoints is checkpoints:
                 with containing(hosted, ReplicaWork.CHECKPOINT):
-                    await self._run(hosted, checkpoints.write_back)
+                    await self._await(hosted, self._parts.executor.run(checkpoints.write_back))
 
     async def _take(self, hosted: HostedReplica) -> None:
         checkpoints = hosted.store.checkpoints
-        if checkpoints is None or checkpoints.is_current or not hosted.allows(StorePurpose.CHECKPOINT):
+        if checkpoints is None or not checkpoints.is_unsaved or not _may_take(hosted, checkpoints):
             return
         if not checkpoints.may_begin:  # a later check finds it due again
             return
         try:
-            finish = checkpoints.begin()
+            finish = checkpoints.begin(hosted.store.applied().position)
         except (StoreBroken, StoreFull) as error:
             self._cannot_read(hosted, error)
             return
-        self._syncing, self._seen[hosted.partition_id].unsaved_since = hosted, None
-        try:
-            await self._run(hosted, finish)
-        finally:
-            self._syncing = None
+        self._seen[hosted.partition_id].unsaved_since = None
+        with checkpoints.suspended():
+            await self._await(hosted, self._parts.executor.run(finish))
+        if checkpoints.delays_resize and checkpoints.is_relied_on and not hosted.dropped:
+            self._hold(hosted, checkpoints)  # few pages are unsynced now, so the wait is short
 
     def _cannot_read(self, hosted: HostedReplica, error: Exception) -> None:
         if isinstance(error, StoreFull):
@@ -166,18 +208,21 @@ class Checkpointing:
     def _retry_later(self, hosted: HostedReplica) -> None:
         self._seen[hosted.partition_id].not_before = self._parts.clock.boottime() + RETRY_INTERVAL_S
 
-    async def _run(self, hosted: HostedReplica, work: Callable[[], None]) -> None:
-        """Run blocking work. If a sync fails, discard the store and raise, so that the next start rebuilds it."""
-        parts = self._parts
+    async def _await(self, hosted: HostedReplica, work: Awaitable[None]) -> None:
+        """Await work that syncs. If that fails, the store is repaired, or the node stops."""
         try:
-            await parts.executor.run(work)
+            await work
         except StoreFull:
             if not hosted.dropped:
                 self._retry_later(hosted)
         except StoreBroken as error:
-            await hosted.discard_after_failed_sync(error, parts.stores, parts.executor)
+            await hosted.sync_failed(error, self._parts.executor)
 
 
 def _is_unsaved(hosted: HostedReplica) -> bool:
     checkpoints = hosted.store.checkpoints
-    return checkpoints is not None and not checkpoints.is_current and not hosted.dropped
+    return checkpoints is not None and checkpoints.is_unsaved and not hosted.dropped
+
+
+def _may_take(hosted: HostedReplica, checkpoints: Checkpoints) -> bool:
+    return hosted.allows(StorePurpose.ADVANCE if checkpoints.is_relied_on else StorePurpose.CHECKPOINT)

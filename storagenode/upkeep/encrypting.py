@@ -27,6 +27,7 @@ from trizone.storagenode.replicas.states import StorePurpose
 from trizone.storagenode.snapshots.snapshots import Snapshots
 from trizone.storagenode.splits.live_copy import Destination, LiveCopies, LiveCopy, SourceReplaced
 from trizone.storagenode.storage import layout
+from trizone.storagenode.storage.custody import is_relied_on
 from trizone.storagenode.storage.range_copy import SourceDamaged
 from trizone.storagenode.storage.store import Staged, WriteBatch
 
@@ -87,7 +88,8 @@ class Encrypting:
 
     async def _rewrite(self, hosted: HostedReplica) -> None:
         """Copy all rows into an encrypted store and swap it in, unless the partition has split meanwhile."""
-        if not has_room(self._space, Cause.ENCRYPTION, hosted.store.space().live):
+        copies = 2 if is_relied_on(hosted.store) else 1  # such a store needs a snapshot during the swap
+        if not has_room(self._space, Cause.ENCRYPTION, copies * hosted.store.space().live):
             raise StoreFull("the disk has no space for a copy")
         destination, split = Destination(hosted.partition_id, hosted.replica.replica, ALL_KEYS), hosted.partition.split
         async with self._copies.open(hosted, [destination], layout.VERSIONS, encrypts=True) as copy:
@@ -95,9 +97,10 @@ class Encrypting:
                 await copy.advance()
             build = partial(_finish, hosted, copy)
             replacement = Replacement(Cause.ENCRYPTION, build, lambda: hosted.partition.split == split)
-            if await self._replacer.replace(hosted, replacement):
-                self.rewritten += 1
-                self._snapshots.keeper.want(hosted)
+            async with self._snapshots.copier.covering(hosted):
+                if await self._replacer.replace(hosted, replacement):
+                    self.rewritten += 1
+                    self._snapshots.keeper.want_base(hosted)
 
     async def _remove_leftovers(self) -> None:
         """Take the next step in removing plain data from the log and the trash, once all replicas are encrypted."""
@@ -114,7 +117,7 @@ class Encrypting:
                 covered = log.snapshot_position(hosted.partition_id)
                 segment = log.segment_needed(hosted.partition_id, covered + 1)
                 if segment is not None and segment < log.fresh_segment and hosted.store.applied().position > covered:
-                    self._snapshots.keeper.want(hosted)
+                    self._snapshots.keeper.want_base(hosted)
             return
         await self._executor.run(partial(self._stores.empty_trash, 1 << 62))  # the bytes to free: everything
         if self._fresh_after == plain.findings and not self._stores.trash_bytes and self._replicas_are_encrypted():
@@ -131,13 +134,14 @@ class Encrypting:
         done = not (self._replicas.changing or self._copies.has_plain)
         for hosted in self._replicas:
             is_unknown = hosted.locked and not hosted.store.encrypted  # its deferred entries may be plain
+            is_unknown |= hosted.store.is_stand_in
             if is_unknown or _has_plain_store(hosted) or hosted.replica.wanted_snapshot is not None:
                 done = False
             elif not all(
                 each.manifest.encrypted for each in self._folder.all(hosted.partition_id, hosted.replica.replica)
             ):
                 done = False
-                self._snapshots.keeper.want(hosted)
+                self._snapshots.keeper.want_base(hosted)
         return done
 
 

@@ -1,4 +1,4 @@
-"""Rebuilds a damaged replica from the local snapshot and log, or from another replica.
+"""Rebuilds a damaged replica from its checkpoint or snapshot and its log, or from another replica.
 
 A repair starts when a read, the scrub or the log reports damage, and retries in the background until the replica is
 rebuilt or dropped. `replicas.health` defines the states that it goes through.
@@ -31,6 +31,7 @@ from trizone.storagenode.snapshots.installer import FetchOutcome, Installer
 from trizone.storagenode.snapshots.walking import RowsDamaged, require_whole
 from trizone.storagenode.storage.snapshot_folder import Snapshot, SnapshotCorrupt
 from trizone.storagenode.storage.store import Staged, StoreError
+from trizone.storagenode.upkeep.reopening import Reopening
 
 HAND_OVER_TIMEOUT_S: Final = 2.0
 """How long to wait for another replica to take over."""
@@ -46,7 +47,7 @@ PROBE_BYTES: Final = 1 << 20
 NEEDS_SPACE: Final = "the repair waits for disk space"
 NEEDS_PEER: Final = "the repair waits for another replica's snapshot"
 REMEDY: Final = (
-    "neither its own snapshot and log nor another replica is intact. Requests for damaged items fail, and all "
+    "neither its own files nor another replica are intact. Requests for damaged items fail, and all "
     "requests to the partition fail if items may be missing or the table is encrypted. Start the nodes that are "
     "down, or restore the table from a backup"
 )
@@ -69,6 +70,8 @@ class Repairs:
         self._replacer = parts.replacer
         self._installer = installer
         self._executor = parts.executor
+        self._replicas, self._topology = parts.replicas, parts.topology
+        self._reopening = Reopening(parts, copier.pace)
         self._busy: set[HostedReplica] = set()
         self.repaired = 0
 
@@ -84,6 +87,19 @@ class Repairs:
             _log.error("partition %d: %s; the replica's rows are rebuilt", hosted.partition_id, hosted.health.reason)
             self._tasks.essential(self._repair(hosted))
             self._tasks.essential(self._avoid_leading(hosted))
+
+    def resume_all(self) -> None:
+        """Start the repairs that a start has found necessary, beginning with the partitions that should lead here.
+
+        If all nodes must verify their stores, each thus begins with others, and every partition soon has one.
+        """
+
+        def should_lead(hosted: HostedReplica) -> bool:
+            record = self._topology().partition(hosted.partition_id)
+            return record is not None and record.preferred_leader == hosted.replica.replica
+
+        for hosted in sorted((each for each in self._replicas if each.needs_repair), key=should_lead, reverse=True):
+            self.resume(hosted)
 
     def log_damaged(self, hosted: HostedReplica, error: LogCorrupt) -> None:
         """Start a repair because committed entries are unreadable. The state comes from a peer that applied them."""
@@ -183,16 +199,18 @@ class Repairs:
         return False
 
     async def _rebuild_locally(self, hosted: HostedReplica) -> bool:
-        """Rebuild from the local snapshot, or from an untrimmed log. Later entries are replayed afterwards.
+        """Rebuild from the checkpoint, the local snapshot, or an untrimmed log. Later entries are replayed afterwards.
 
         Returns whether nothing is left to do: the store is replaced, or the replica is dropped.
         """
 
         def is_wanted() -> bool:
-            return hosted.health.is_damaged and hosted.health.trusts_own_files and not hosted.replica.lacks_state
+            is_fetched = hosted.replica.lacks_state and not hosted.store.is_stand_in
+            return hosted.health.is_damaged and hosted.health.trusts_own_files and not is_fetched
 
+        await self._reopening.attempt(hosted)
         replacement = Replacement(Cause.REPAIR, partial(self._build_local_store, hosted), is_wanted)
-        return (is_wanted() and await self._replacer.replace(hosted, replacement)) or hosted.dropped
+        return (is_wanted() and await self._replacer.replace(hosted, replacement)) or not hosted.needs_repair
 
     async def _build_local_store(self, hosted: HostedReplica) -> Staged | None:
         """Build a store from the first local source that works. Only a lack of space is raised."""

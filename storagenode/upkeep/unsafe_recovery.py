@@ -13,7 +13,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable
 from contextlib import closing, suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 import msgspec
 
@@ -28,14 +28,16 @@ from trizone.replication.reconfiguration import forced_entries
 from trizone.storagenode.core.identity import FILE_NAME, Identity
 from trizone.storagenode.log.node_log import NodeLog, RecoveredReplica
 from trizone.storagenode.log.segments import has_log
+from trizone.storagenode.replicas.health import WHOLE, Damage, Found, step
 from trizone.storagenode.replicas.health_file import load_healths, save_healths
 from trizone.storagenode.state.changes.stream_jumps import RecoveredCommand, encode_recovered
 from trizone.storagenode.storage import stop_files
 from trizone.storagenode.storage.catalog_copy import load_catalog
+from trizone.storagenode.storage.custody import Custody, Ids
 from trizone.storagenode.storage.snapshot_folder import SnapshotFolder
 from trizone.storagenode.storage.snapshot_recovery import founding_membership, log_summary
 from trizone.storagenode.storage.stop_files import LastStop
-from trizone.storagenode.storage.store import StoreBroken, Stores
+from trizone.storagenode.storage.store import Applied, StoreBroken, Stores
 
 
 class RecoveryRefused(Exception):  # noqa: N818 - an answer, not a fault
@@ -106,49 +108,101 @@ class StoppedNode:
         """
         healths, topology = load_healths(self._disk, self._data), load_catalog(self._disk, self._data)
         number = last.number + 1 if (last := last_recovery(topology)) else 1
+        snapshots = self._snapshots()
         for survivor in self.check(orders):
             # Forget recorded damage. A replica that differed from the lost ones would wait for a repair from them.
             healths.pop(survivor.replica, None)
             epoch = survivor.epoch + AHEAD
             member, version = Member(survivor.replica, self.node), survivor.membership.version + AHEAD
             recovered = RecoveredCommand(
-                self._committed(survivor, stores), recovery_round(topology, number), int(now * 1000)
+                self._committed(survivor, stores, snapshots), recovery_round(topology, number), int(now * 1000)
             )
             payloads = [encode_recovered(recovered)] if topology.required_level >= Feature.RECOVERIES else []
             self._log.append_hard_state(survivor.partition, HardState(epoch, survivor.replica))
             self._log.append_entries(
                 survivor.partition, forced_entries(member, version, epoch, survivor.last_position, payloads)
             )
+        self._flush()
+        save_healths(self._disk, self._data, healths)
+
+    def _flush(self) -> None:
         while self._log.pending():
             batch = self._log.take()
             self._log.write(batch)
             self._log.written(batch)
-        save_healths(self._disk, self._data, healths)
 
-    def _committed(self, survivor: Survivor, stores: Stores | None) -> int:
+    def _snapshots(self) -> SnapshotFolder:
+        snapshots = SnapshotFolder(self._disk, f"{self._data}/snapshots")
+        snapshots.open()
+        return snapshots
+
+    def _committed(self, survivor: Survivor, stores: Stores | None, snapshots: SnapshotFolder) -> int:
         """Return the last position that is known to be committed. After a power cut, no store may be opened."""
         ids = survivor.partition, survivor.replica
-        applied = _applied(stores, *ids) if stores is not None and self._stop.trusted and stores.exists(*ids) else 0
+        applied = 0
+        if stores is not None and self._stop.trusted and stores.exists(*ids):
+            custody = Custody(stores, snapshots, self._log)
+            if not custody.is_kept(ids) or custody.roll_back(ids):
+                applied = _applied(stores, *ids)
         return min(max(applied, self._log.snapshot_position(survivor.partition)), survivor.last_position)
 
     def set_aside_newer_states(self, stores: Stores) -> list[int]:
         """Move away the stores and snapshots that may be ahead of the log, and return their partitions.
 
         The node could not start with them. Stores go to the trash, and snapshots to the folder `forgotten`. After a
-        power cut no store can be opened safely, and any checkpoint may be ahead.
+        power cut no store can be opened safely, and any checkpoint may be ahead. But a store that is the node's only
+        copy stays, and the log goes on from its checkpoint.
         """
-        ends = {(each.partition, each.replica): each.last_position for each in self._found.values()}
-        snapshots, newer = SnapshotFolder(self._disk, f"{self._data}/snapshots"), set()
-        snapshots.open()
-        for ids in stores.existing():  # (partition, replica)
-            if ids not in ends or not self._stop.trusted or _applied(stores, *ids) > ends[ids]:
-                stores.retire(*ids)
+        snapshots, newer = self._snapshots(), set()
+        custody = Custody(stores, snapshots, self._log)
+        kept = [ids for ids in self._ends() if custody.is_kept(ids)]
+        self._go_on_from_checkpoints(custody, kept)
+        ends = self._ends()
+        for ids in stores.existing():
+            if ids not in kept and (ids not in ends or not self._stop.trusted or _applied(stores, *ids) > ends[ids]):
+                custody.retire_ahead_of_log(ids)
                 newer.add(ids[0])
         for ids, end in ends.items():
             for snapshot in [each for each in snapshots.all(*ids) if each.own and each.position > end]:
                 snapshots.move_out(snapshot, f"{self._data}/forgotten")
                 newer.add(ids[0])
         return sorted(newer)
+
+    def _ends(self) -> dict[Ids, int]:
+        """Return the last position of each replica's log."""
+        return {(each.partition, each.replica): each.last_position for each in self._found.values()}
+
+    def _go_on_from_checkpoints(self, custody: Custody, kept: list[Ids]) -> None:
+        """Have the next start verify these stores, since the disk has lost writes. Restart logs that end too early."""
+        healths = load_healths(self._disk, self._data)
+        for ids in kept:
+            healths[ids[1]] = step(healths.get(ids[1], WHOLE), Found(Damage.STORE, "its disk has lost writes"))
+        if kept:
+            save_healths(self._disk, self._data, healths)
+        for ids in kept:
+            found, state = self._found[ids[0]], custody.kept_state(ids)
+            if state is not None and state.position > found.last_position:
+                self._restart_log(found, state)
+        self._flush()
+
+    def _restart_log(self, found: RecoveredReplica, state: Applied) -> None:
+        """Continue the log after an applied state, as after a peer's snapshot. The members stay as they were."""
+        partition, membership = found.partition, _survivor(found).membership
+        hard_state = found.hard_state if found.hard_state.epoch >= state.epoch else HardState(state.epoch, 0)
+        self._log.append_hard_state(partition, hard_state)
+        self._log.restart_partition(partition, state.epoch, state.position)
+        if membership.voters:
+            self._log.append_membership(partition, state.position, membership.encode())
+        self._found[partition] = replace(
+            found,
+            memberships=((state.position, membership.encode()),) if membership.voters else (),
+            hard_state=hard_state,
+            snapshot_epoch=state.epoch,
+            snapshot_position=state.position,
+            first_position=state.position + 1,
+            last_position=state.position,
+            epochs=(),
+        )
 
     def _checked(self, partition: int, replica: int) -> Survivor:
         found = self._found.get(partition)

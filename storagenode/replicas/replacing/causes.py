@@ -20,6 +20,8 @@ class Cause(Enum):
     """The same, while the node serves."""
     REPAIR = auto()
     """A damaged store is rebuilt from the replica's own snapshot or log."""
+    REOPENING = auto()
+    """A large store that was in doubt has been verified at its checkpoint, and replaces its empty stand-in."""
     PEER = auto()
     """Another replica's snapshot is installed."""
     COMPACTION = auto()
@@ -64,7 +66,7 @@ class CauseRules(NamedTuple):
 
     With `locks`, it takes the lock under which a node copies one store at a time. With `ballast`, the swap may use the
     ballast on a full disk. A `live` build only ends a copy that has followed the replica's writes, so nothing may be
-    awaited between it and the swap.
+    awaited between it and the swap. A swap that `destroys` the old store needs another durable state.
     """
 
     room: Room
@@ -72,6 +74,7 @@ class CauseRules(NamedTuple):
     locks: bool
     ballast: bool
     live: bool = False
+    destroys: bool = True
 
 
 RULES: Final = {
@@ -80,6 +83,7 @@ RULES: Final = {
     # The lost store may have used the reserve too.
     Cause.POSTPONED: CauseRules(Room.ALL, Resumption.REPLAY, locks=True, ballast=True),
     Cause.REPAIR: CauseRules(Room.UNCHECKED, Resumption.REPLAY, locks=True, ballast=True),
+    Cause.REOPENING: CauseRules(Room.UNCHECKED, Resumption.REPLAY, locks=True, ballast=False, destroys=False),
     Cause.PEER: CauseRules(Room.PART_OF_RESERVE, Resumption.INSTALL, locks=True, ballast=True),
     Cause.COMPACTION: CauseRules(Room.PART_OF_RESERVE, Resumption.SAME_ROWS, locks=True, ballast=False),
     # It frees nothing, so it must not cause a refusal of writes.

@@ -5,7 +5,7 @@ checks that it is still wanted, *swaps* it in, resumes the replica, and deletes 
 in `causes.py` say how these steps differ by cause, and `hosted.store_state` tracks how far they have come.
 
 A peer's snapshot has one more step: it is *recorded* in the log before the swap, after which there is no way back. A
-`Restoration` owns the files of the store that is not in use: the new one before the swap, and the old one after it.
+`Swap` owns the files of the store that is not in use: the new one before the swap, and the old one after it.
 *Operation ids* are what a state machine remembers of recent writes, to recognise their retries.
 """
 
@@ -13,7 +13,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
-from contextlib import AsyncExitStack, asynccontextmanager, contextmanager
+from contextlib import AsyncExitStack, asynccontextmanager, contextmanager, nullcontext
 from dataclasses import dataclass
 from functools import partial
 from typing import Final
@@ -26,9 +26,9 @@ from trizone.storagenode.replicas.replacing.causes import RULES, Cause, Resumpti
 from trizone.storagenode.space.disk_space import RETRY_SECONDS, DiskSpace
 from trizone.storagenode.state.partition import PartitionMachine
 from trizone.storagenode.state.writes.deduplication import STEP_IDS, IdReader, expect_ids
-from trizone.storagenode.storage.checkpoints.keeping import revoke_for_swap
+from trizone.storagenode.storage.custody import Custody
 from trizone.storagenode.storage.snapshot_manifest import Manifest
-from trizone.storagenode.storage.store import Restoration, Staged, Store, StoreBroken, StoreFull
+from trizone.storagenode.storage.store import Staged, Store, StoreBroken, StoreFull, Swap
 
 SWAP_TIMEOUT_S: Final = 30.0
 """How long a recorded snapshot's swap waits for space. A restart may help after that, as it can free the old store."""
@@ -66,11 +66,12 @@ class Replacement:
 class Replacer:
     """Replaces the stores of a node's replicas. Snapshots take `lock` too, so a node copies one store at a time."""
 
-    def __init__(self, space: DiskSpace, flusher: Flusher, executor: BlockingExecutor) -> None:
+    def __init__(self, space: DiskSpace, flusher: Flusher, executor: BlockingExecutor, custody: Custody) -> None:
         self.lock = asyncio.Lock()
         self._space = space
         self._flusher = flusher
         self._executor = executor
+        self._custody = custody
 
     async def replace(self, hosted: HostedReplica, replacement: Replacement) -> bool:
         """Build a store and swap it in. Return False if it is not wanted any more, or none was built.
@@ -91,6 +92,8 @@ class Replacer:
             raise NoRoom(f"the disk has no space for a store of {replacement.size} bytes")
         async with AsyncExitStack() as until_swapped:
             if RULES[replacement.cause].live:
+                if not self._custody.stop_relying(hosted):
+                    return False
                 await until_swapped.enter_async_context(self._without_checkpoint(hosted, replacement.cause))
             if not _is_wanted(hosted, replacement) or (staged := await replacement.build()) is None:
                 return False
@@ -102,6 +105,8 @@ class Replacer:
     async def _catch_up_and_swap(self, hosted: HostedReplica, replacement: Replacement, staged: Staged) -> bool:
         """Swap in a store that was built on this node. Return whether it has passed the last check."""
         if not _may_swap(hosted, replacement):  # the old store then keeps its checkpoint
+            return False
+        if RULES[replacement.cause].destroys and not self._custody.stop_relying(hosted):
             return False
         async with self._without_checkpoint(hosted, replacement.cause):
             if replacement.catch_up is not None:
@@ -123,6 +128,7 @@ class Replacer:
         waited_s = 0.0
         with _without_way_back(hosted, HalfReplaced):
             while not hosted.dropped:
+                self._custody.stop_relying(hosted, is_replaced=True)
                 try:
                     async with self._without_checkpoint(hosted, replacement.cause):
                         return await self._swap(hosted, replacement, staged.restoration, ids, lambda: True)
@@ -138,7 +144,7 @@ class Replacer:
         self,
         hosted: HostedReplica,
         replacement: Replacement,
-        restoration: Restoration,
+        restoration: Swap,
         ids: IdReader | None,
         is_allowed: Callable[[], bool],
     ) -> bool:
@@ -161,18 +167,15 @@ class Replacer:
     @asynccontextmanager
     async def _without_checkpoint(self, hosted: HostedReplica, cause: Cause) -> AsyncIterator[None]:
         """Revoke the old store's checkpoint, and let none begin during the block. Without one, await nothing."""
-        if (checkpoints := hosted.store.checkpoints) is None:
-            yield
-            return
-        with checkpoints.suspended():
-            if checkpoints.is_pinning:
-                revoke = partial(revoke_for_swap, checkpoints)
-                with_ballast = partial(self._space.write_metadata, revoke)
-                await self._executor.run(with_ballast if RULES[cause].ballast else revoke)
+        checkpoints, rules = hosted.store.checkpoints, RULES[cause]
+        with nullcontext() if checkpoints is None else checkpoints.suspended():
+            if rules.destroys:
+                write = self._space.write_metadata if rules.ballast else None
+                await self._custody.clear_for_swap(hosted, self._executor, write)
             yield
 
     @asynccontextmanager
-    async def _discarding(self, restoration: Restoration) -> AsyncIterator[None]:
+    async def _discarding(self, restoration: Swap) -> AsyncIterator[None]:
         """Delete the store that is left over after the block, in a thread: freeing a large file takes seconds."""
         try:
             yield

@@ -14,6 +14,7 @@ from trizone.storagenode.core.log_errors import LogBroken, LogCorrupt
 from trizone.storagenode.log.node_log import RecoveredReplica
 from trizone.storagenode.replicas.replacing.causes import Cause
 from trizone.storagenode.replicas.replacing.start_plan import OnDisk, StartPlan, plan_start
+from trizone.storagenode.storage.custody import Custody
 from trizone.storagenode.storage.snapshot_folder import Snapshot, SnapshotFolder
 from trizone.storagenode.storage.snapshot_recovery import reject_snapshot
 from trizone.storagenode.storage.store import Restoration, Store, StoreBroken, StoreError, Stores
@@ -24,9 +25,10 @@ _log = logging.getLogger(__name__)
 class StoreStarter:
     """Restores stores of `budget_bytes` in all, and leaves the others to `upkeep.restoring`."""
 
-    def __init__(self, stores: Stores, folder: SnapshotFolder, budget_bytes: int) -> None:
+    def __init__(self, stores: Stores, folder: SnapshotFolder, custody: Custody, budget_bytes: int) -> None:
         self._stores = stores
         self._folder = folder
+        self._custody = custody
         self._budget_bytes = budget_bytes
 
     def start(self, found: RecoveredReplica, first_position: int, *, is_urgent: bool) -> tuple[Store, StartPlan]:
@@ -41,6 +43,8 @@ class StoreStarter:
             first_position, found.last_position, found.snapshot_position, store.applied().position, snapshots
         )
         plan = plan_start(on_disk, inf if is_urgent else self._budget_bytes)
+        if store.is_stand_in:  # its repair tries the checkpoint first
+            plan = StartPlan(plan.beyond_log, plan.removed)
         try:
             if plan.beyond_log:
                 raise LogBroken(
@@ -51,7 +55,7 @@ class StoreStarter:
                 self._folder.remove(snapshot)
             if plan.discards_store:
                 store.close()
-                self._stores.discard(*ids)
+                self._custody.discard_outdated(ids)
                 store = self.open(*ids)
             if plan.restored is not None and plan.cause is Cause.START and not self._restore(plan.restored, store):
                 plan = plan._replace(cause=Cause.POSTPONED)
@@ -61,17 +65,14 @@ class StoreStarter:
         return store, plan
 
     def open(self, partition: int, replica: int) -> Store:
-        """Open a store, or an empty one in place of a damaged one."""
-        try:
-            return self._stores.open(partition, replica)
-        except StoreBroken as error:
-            self.set_aside(partition, replica, error)
-            return self._stores.open(partition, replica)
-
-    def set_aside(self, partition: int, replica: int, error: BaseException) -> None:
-        """Move a closed, damaged store to the trash."""
-        _log.error("the store of partition %d is damaged, and is rebuilt: %s", partition, error)
-        self._stores.retire(partition, replica)
+        """Open a store. In place of a damaged one, return an empty one, or a stand-in if it is the only copy."""
+        ids, suspects = (partition, replica), self._custody.suspects
+        if ids not in suspects:
+            try:
+                return self._stores.open(*ids)
+            except StoreBroken as error:
+                self._custody.set_aside(ids, error)
+        return self._stores.stand_in(*ids) if ids in suspects else self._stores.open(*ids)
 
     def _restore(self, snapshot: Snapshot, store: Store) -> bool:
         """Give `store` the snapshot's contents, or delete a damaged snapshot. Raises the errors of the disk.

@@ -41,6 +41,11 @@ class StoreState(NamedTuple):
     """POSTPONED while the replica awaits the restore of its own snapshot, and PEER while it fetches a peer's."""
 
     @property
+    def is_idle(self) -> bool:
+        """Whether no replacement is running or awaited."""
+        return self.phase is StorePhase.IDLE and self.awaited is None
+
+    @property
     def is_postponed(self) -> bool:
         """Whether the replica's own snapshot has yet to be restored after a start."""
         return self.awaited is Cause.POSTPONED

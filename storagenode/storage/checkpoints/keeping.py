@@ -2,10 +2,12 @@
 
 Stores commit without syncing, so a power cut can leave their files inconsistent. A *checkpoint* is a synced state whose
 pages are kept from being overwritten. Its *record* is a small file with that state's LMDB meta page, by which the store
-can return to it. `upkeep/checkpointing.py` calls `begin` and `revoke`.
+can return to it. `upkeep/checkpointing.py` calls `begin`, and `storage/custody.py` calls `revoke`.
 
 A checkpoint is taken in this order: begin a read transaction, the *pin*, which keeps LMDB from reusing the pages of
 this state and of all later ones; sync the file; durably record the state's meta page; end the previous pin.
+
+A checkpoint is *relied on* if the log may be trimmed behind it. It then only advances, and nothing here gives it up.
 """
 
 from __future__ import annotations
@@ -18,9 +20,16 @@ from functools import partial
 from typing import Protocol
 
 from trizone.cluster.runtime.disk import Disk, File
-from trizone.storagenode.core.store_errors import StoreBroken, StoreError, StoreFull, is_out_of_space
+from trizone.storagenode.core.store_errors import StoreBroken, StoreFull, is_out_of_space
 from trizone.storagenode.storage.checkpoints.pages import DATA_FILE, Meta, freed_pages, read_meta
-from trizone.storagenode.storage.checkpoints.record import describe, read_record, remove_record, write_record
+from trizone.storagenode.storage.checkpoints.record import (
+    RecordKind,
+    describe,
+    kind_of,
+    read_record,
+    remove_record,
+    write_record,
+)
 
 
 class PinnedState(Protocol):
@@ -48,6 +57,12 @@ class Checkpoints:
         self.recorded = 0
         """The id of the transaction whose record is durable, or 0."""
         self.taken = 0
+        self.is_relied_on = False
+        """Whether it must never be revoked. Only `Custody` changes that."""
+        self.base_position = 0
+        """The log position of the durable checkpoint, if its record says that it is relied on; else 0."""
+        self.is_wanted = False
+        """Set if the log waits for a newer checkpoint, until one begins."""
         self.has_loaded = False
         """Set by the store when it writes a block of a bulk load, until the next `write_back`."""
         self.delays_resize = False
@@ -57,6 +72,7 @@ class Checkpoints:
         # Protects every record that the disk may hold, so it is never newer than one. None if the disk can hold none.
         self._pin: PinnedState | None = None
         self._next: PinnedState | None = None  # of the checkpoint that is being taken
+        self._has_lost_pin = False  # the disk may hold a record that no pin protects, so nothing may be written
         self._lock = threading.RLock()  # for both pins and the record; a long sync runs without it
         self._freed: dict[int, int] = {}  # by pinned transaction: the pages that were freed since
         self._counted_to = 0  # the last transaction that `_freed` includes
@@ -72,8 +88,13 @@ class Checkpoints:
 
     @property
     def is_pinning(self) -> bool:
-        """Whether writes keep old pages from being reused."""
-        return self._pin is not None or self._next is not None
+        """Whether writes keep old pages from being reused, or must wait for a revocation."""
+        return self._pin is not None or self._next is not None or self._has_lost_pin
+
+    @property
+    def is_unsaved(self) -> bool:
+        """Whether another checkpoint would save more, or let the log rely on it."""
+        return not self.is_current or (self.is_relied_on and not self.base_position)
 
     @property
     def pins_old_state(self) -> bool:
@@ -87,34 +108,47 @@ class Checkpoints:
 
     @contextmanager
     def suspended(self) -> Iterator[None]:
-        """Have the node begin no checkpoint during the block. One would wait for a revocation, and then undo it."""
+        """Have the node begin no other checkpoint during the block. One would undo a revocation, or cancel a sync."""
         self._suspensions += 1
         try:
             yield
         finally:
             self._suspensions -= 1
 
-    def resume(self) -> None:
-        """Protect or replace the record of an earlier process, whose pin is gone. Call it before the first write."""
+    def resume(self, *, is_relied_on: bool = False) -> None:
+        """Protect or replace the record of an earlier process, whose pin is gone. Call it before the first write.
+
+        The checkpoint is relied on if the record or the caller says so.
+        """
         with _errors():
-            if (found := read_record(self._disk, self._folder)) is None:
+            if (found := read_record(self._disk, self._folder)) is None and not is_relied_on:
                 return
         self._pin = self._begin_pin()
         if not self.newest:  # the record's file was deleted, and this one is new
             self.revoke()
             return
-        if found != self._describe(self._pin):  # the record is not of the newest state, and no other can be pinned
+        self.is_relied_on = is_relied_on or kind_of(found) is RecordKind.RELIED_ON
+        if found != (record := self._describe(self._pin)):  # it is not of the newest state, and no other can be pinned
             self._take_now()
             return
-        with _errors():
-            # None only syncs the existing record. That process may have been killed before it did so.
-            write_record(self._disk, self._folder, None)
+        with _errors():  # that process may have been killed before it synced the record, or the sync may have failed
+            write_record(self._disk, self._folder, record)
         self.recorded = self._pin.id()
 
-    def begin(self) -> Callable[[], None]:
-        """Start a checkpoint of the newest state. Returns the rest of the work, which blocks, for any thread."""
+    def opened_at(self, position: int) -> None:
+        """Note the log position of the state that `resume` has found."""
+        self.base_position = position if self.is_relied_on else 0
+
+    def begin(self, position: int = 0) -> Callable[[], None]:
+        """Start a checkpoint of the newest state, which has applied at least the log up to `position`.
+
+        Returns the rest of the work, which blocks, for any thread.
+        """
         with self._lock:
             self._cancel_next()
+            self.is_wanted = False
+            if not self.is_relied_on:
+                position = self.base_position = 0
             self.pinned_bytes()  # updates the count, so that pages freed earlier are not charged to the new pin
             self._next = pin = self._begin_pin()
             try:
@@ -122,9 +156,9 @@ class Checkpoints:
             except BaseException:
                 self._cancel_next()
                 raise
-            return partial(self._finish, pin, record)
+            return partial(self._finish, pin, record, max(position, self.base_position))
 
-    def _finish(self, pin: PinnedState, record: bytes) -> None:
+    def _finish(self, pin: PinnedState, record: bytes, base_position: int) -> None:
         """Sync the file, write the record and make `pin` the current one, unless the checkpoint was cancelled."""
         if self._next is not pin:
             return
@@ -140,7 +174,7 @@ class Checkpoints:
             try:
                 with self._remembering_failure():
                     write_record(self._disk, self._folder, record)
-                self._pin, self.recorded = pin, pin.id()
+                self._pin, self.recorded, self.base_position = pin, pin.id(), base_position
                 self.taken += 1
             finally:
                 if previous is not pin:
@@ -165,8 +199,12 @@ class Checkpoints:
             try:
                 yield data
             except OSError as error:  # even for lack of space: the kernel may have dropped the pages, and says so once
-                self._failure = StoreBroken(str(error))
-                raise self._failure from error
+                self.sync_failed(failure := StoreBroken(str(error)))
+                raise failure from error
+
+    def sync_failed(self, error: Exception) -> None:
+        """Note that a sync of the file has failed, from any thread. No later one counts."""
+        self._failure = StoreBroken(str(error))
 
     def sync_names(self) -> None:
         """Make the names of the synced file and its folder durable, from any thread. Fails if any sync has failed."""
@@ -181,13 +219,30 @@ class Checkpoints:
     def revoke(self) -> None:
         """Give up the checkpoint, so that its pages can be reused. For any thread. After an error they stay pinned."""
         with self._lock:
+            assert not self.is_relied_on, "the log may be trimmed behind this checkpoint"
             self.delays_resize = False
             self._cancel_next()
-            if self._pin is not None:
-                self.recorded = 0
+            if self._pin is not None or self._has_lost_pin:
+                self.recorded = self.base_position = 0
                 with self._remembering_failure():
                     remove_record(self._disk, self._folder)
+                self._has_lost_pin = False
                 self._release()
+
+    def require_pin(self, pinned_ids: Callable[[], set[int]]) -> None:
+        """Raise StoreBroken if a write could reuse the checkpoint's pages.
+
+        `pinned_ids` returns the transactions that LMDB knows to be read. It keeps them in its lock file, which may be
+        damaged.
+        """
+        if self.is_relied_on and self._lock.acquire(blocking=False):  # else the pins are changing
+            try:
+                pins = {pin.id() for pin in (self._pin, self._next) if pin is not None}
+                self._has_lost_pin |= not pins <= pinned_ids()
+            finally:
+                self._lock.release()
+        if self._has_lost_pin:
+            raise StoreBroken("LMDB's lock file no longer protects the store's checkpoint")
 
     @contextmanager
     def unpinned(self) -> Iterator[None]:
@@ -204,14 +259,10 @@ class Checkpoints:
                 yield
                 return
             self._release()
-            try:
-                yield
-                self._pin = self._begin_pin()
-            except BaseException:
-                self.recorded = 0
-                with self._remembering_failure():
-                    remove_record(self._disk, self._folder)
-                raise
+            self._has_lost_pin = True
+            yield
+            self._pin = self._begin_pin()
+            self._has_lost_pin = False
 
     def pinned_bytes(self) -> int:
         """Return the size of the pages that writes have freed, and that only checkpoints keep from being reused."""
@@ -241,11 +292,13 @@ class Checkpoints:
         try:
             self.begin()()
         except StoreFull:
+            if self.is_relied_on:
+                raise
             self.revoke()
 
     def _describe(self, pin: PinnedState) -> bytes:
         with _errors(), closing(self._disk.open(f"{self._folder}/{DATA_FILE}")) as data:
-            return describe(data, read_meta(data, self._page_bytes, pin.id()))
+            return describe(data, read_meta(data, self._page_bytes, pin.id()), is_relied_on=self.is_relied_on)
 
     def _cancel_next(self) -> None:
         pin, self._next = self._next, None
@@ -269,18 +322,6 @@ class Checkpoints:
         except StoreBroken as error:
             self._failure = error
             raise
-
-
-def revoke_for_swap(checkpoints: Checkpoints | None) -> None:
-    """Revoke the checkpoint of a file that is to be replaced, or a power cut could pair its record with the new file.
-
-    Raises OSError, as the other steps of a swap do.
-    """
-    try:
-        if checkpoints is not None:
-            checkpoints.revoke()
-    except StoreError as error:
-        raise error.__cause__ or error from None
 
 
 @contextmanager

@@ -5,13 +5,15 @@
 A store commits without syncing. This *record* saves the LMDB meta page of a synced state, whose pages `keeping.py`
 protects from reuse. After a power cut, writing that meta page back returns the store to that state.
 
-It fits in one sector and is overwritten in place. The size and the roots show whether it belongs to the LMDB file.
+It fits in one sector and is overwritten in place. The size and the roots show whether it belongs to the LMDB file. The
+version is 2 if the log may be trimmed behind the checkpoint, and 1 otherwise.
 """
 
 from __future__ import annotations
 
 import struct
-from contextlib import closing
+from contextlib import closing, suppress
+from enum import Enum, auto
 from typing import Final
 
 from trizone.cluster.runtime.disk import Disk, File
@@ -22,16 +24,37 @@ from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.checkpoints.pages import DATA_FILE, Meta, read_roots, write_metas
 
 RECORD_FILE: Final = "checkpoint"
-_VERSION: Final = 1
+_OPTIONAL, _RELIED_ON = 1, 2
 _HEADER: Final = struct.Struct("<BQI")
 
 
-def describe(data: File, meta_page: bytes) -> bytes:
+class RecordKind(Enum):
+    """What a closed store's record says."""
+
+    NONE = auto()
+    OPTIONAL = auto()
+    """The checkpoint only shortens a recovery. A snapshot or the whole log could rebuild the store."""
+    RELIED_ON = auto()
+    """The checkpoint may be the only state from which the log goes on."""
+    DAMAGED = auto()
+
+
+def kind_of(record: bytes | None) -> RecordKind:
+    """Return the kind of a record file's content."""
+    if not record:
+        return RecordKind.NONE
+    with suppress(StoreBroken, KeyError, IndexError):
+        return {_OPTIONAL: RecordKind.OPTIONAL, _RELIED_ON: RecordKind.RELIED_ON}[layout.unchecked(record)[0]]
+    return RecordKind.DAMAGED
+
+
+def describe(data: File, meta_page: bytes, *, is_relied_on: bool = False) -> bytes:
     """Return the record of the state with this meta page. `data` is the LMDB file."""
     meta = Meta.decode(meta_page)
     # The file may end before the state's last page, if that is free.
     size = min(data.size(), (meta.last_page + 1) * meta.page_bytes)
-    return layout.checked(_HEADER.pack(_VERSION, size, crc32(read_roots(data, meta))) + meta_page)
+    version = _RELIED_ON if is_relied_on else _OPTIONAL
+    return layout.checked(_HEADER.pack(version, size, crc32(read_roots(data, meta))) + meta_page)
 
 
 def read_record(disk: Disk, folder: str) -> bytes | None:
@@ -39,14 +62,13 @@ def read_record(disk: Disk, folder: str) -> bytes | None:
     return read_file(disk, f"{folder}/{RECORD_FILE}")
 
 
-def write_record(disk: Disk, folder: str, record: bytes | None) -> None:
-    """Write and sync this record, or with None only sync the existing one. After an error the disk may have either."""
+def write_record(disk: Disk, folder: str, record: bytes) -> None:
+    """Write and sync this record. After an error the disk may have either."""
     with closing(disk.open(f"{folder}/{RECORD_FILE}", create=True)) as file:
         is_new = not file.size()
-        if record is not None:
-            file.write_at(0, record)
-            if file.size() > len(record):
-                file.truncate(len(record))
+        file.write_at(0, record)
+        if file.size() > len(record):
+            file.truncate(len(record))
         file.sync()
     if is_new:
         disk.sync_directory(folder)
@@ -75,7 +97,15 @@ def roll_back(disk: Disk, folder: str) -> bool:
         except StoreBroken:
             return False
         version, size, roots = _HEADER.unpack_from(content)
-        if version != _VERSION or data.size() < size or crc32(read_roots(data, meta)) != roots:
+        if version not in (_OPTIONAL, _RELIED_ON) or data.size() < size or crc32(read_roots(data, meta)) != roots:
             return False
         write_metas(data, meta_page)
     return True
+
+
+def uncache_store(disk: Disk, folder: str) -> None:
+    """Make the next reads of a closed store come from the disk. After a failed sync, the page cache may differ."""
+    with closing(disk.open(f"{folder}/{DATA_FILE}")) as data:
+        with suppress(OSError):  # only clean pages can leave the cache, and no dirty one belongs to the checkpoint
+            data.sync()
+        data.uncache(0, data.size())

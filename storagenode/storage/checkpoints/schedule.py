@@ -5,7 +5,8 @@ A *checkpoint* is a synced state inside a store's LMDB file, to which it returns
 a sync; *revoking* it releases them and leaves the store without one. `upkeep/checkpointing.py` polls `decide`.
 
 A checkpoint costs disk while the store is written, because no page is reused, and all of them reach the disk. A small
-store that is written quickly therefore does without: it is rebuilt in less time than checkpoints would take.
+store that is written quickly therefore does without: it is rebuilt in less time than checkpoints would take. A
+checkpoint that the log *relies on* is never revoked. Its store's writes wait for the next one instead.
 """
 
 from __future__ import annotations
@@ -27,6 +28,8 @@ class CheckpointStep(Enum):
 
     TAKE = "take"
     REVOKE = "revoke"
+    HOLD = "hold"
+    """Take one, and apply no entries until then."""
 
 
 class Unsaved(NamedTuple):
@@ -43,6 +46,9 @@ class Unsaved(NamedTuple):
     delays_resize: bool = False
     """Whether its memory map should grow, which is put off while an older state is pinned."""
     is_large: bool = False
+    is_relied_on: bool = False
+    is_wanted: bool = False
+    """Whether the log waits for a newer checkpoint."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -68,7 +74,12 @@ class Schedule:
     def decide(self, store: Unsaved, *, short_of_space: bool) -> CheckpointStep | None:
         """Return the step that is due, or None. The first rule that applies wins."""
         if store.pinned_bytes > max(store.live_bytes // 2, SLOW_DISK_BYTES):
-            return CheckpointStep.REVOKE
+            return CheckpointStep.HOLD if store.is_relied_on else CheckpointStep.REVOKE
+        if store.is_relied_on:
+            budget_bytes = self.budget_bytes_min if short_of_space else self.budget_bytes(store.live_bytes)
+            is_old = store.idle_s >= self.idle_s or store.age_s >= self.age_max_s
+            is_due = is_old or store.is_wanted or store.delays_resize or store.pinned_bytes > budget_bytes
+            return CheckpointStep.TAKE if is_due else None
         if store.idle_s >= self.idle_s:
             return CheckpointStep.TAKE
         if store.delays_resize and store.is_pinning:

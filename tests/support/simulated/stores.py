@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from trizone.storagenode.storage.checkpoints.record import RecordKind
 from trizone.storagenode.storage.memory_store import MemoryStore
 from trizone.storagenode.storage.store import Store
 
@@ -83,7 +84,11 @@ class MemoryStores:
         """There are no checkpoints."""
         return False
 
-    def forget_checkpoints(self):
+    def record_kind(self, _partition, _replica):
+        """Likewise."""
+        return RecordKind.NONE
+
+    def forget_checkpoint(self, _partition, _replica):
         """Likewise."""
 
     def clear_staged(self) -> None:

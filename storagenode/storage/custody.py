@@ -1,0 +1,253 @@
+"""Decides whether a checkpoint may be revoked, or a store rolled back or deleted. No other code does any of these.
+
+A replica's *base* is the durable state from which its log goes on: a snapshot, its store's checkpoint, or the empty
+state while nothing is trimmed. A checkpoint that is a base is *relied on*, and its store is *kept*: the node has no
+other copy. Two rules follow (docs/developing/decisions/0045-one-copy.md):
+
+- A relied-on checkpoint only advances, until another base covers the log.
+- A kept store is never deleted on a suspicion. It returns to its checkpoint, and stays until a replacement is durable.
+
+A *suspect* is a kept store that must be verified before it is used. An empty *stand-in* holds its place meanwhile.
+"""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Callable
+from contextlib import closing, suppress
+from functools import partial
+from operator import call
+from typing import Protocol, TypeAlias
+
+from trizone.cluster.runtime.executor import BlockingExecutor
+from trizone.replication.replica import Replica
+from trizone.storagenode.log.node_log import NodeLog
+from trizone.storagenode.storage.checkpoints.record import RecordKind
+from trizone.storagenode.storage.snapshot_folder import SnapshotFolder
+from trizone.storagenode.storage.stop_files import LastStop
+from trizone.storagenode.storage.store import Applied, Store, StoreBroken, StoreError, Stores
+
+Ids: TypeAlias = tuple[int, int]
+"""The ids of a partition and of its replica on this node."""
+Write: TypeAlias = Callable[[Callable[[], None]], None]
+"""Runs a write, and finds room for it on a full disk."""
+
+_log = logging.getLogger(__name__)
+
+
+class Held(Protocol):
+    """The part of a hosted replica that is used here."""
+
+    partition_id: int
+    replica: Replica
+    store: Store
+
+
+def is_relied_on(store: Store) -> bool:
+    """Return whether the log relies on an open store's checkpoint, or is about to."""
+    return store.checkpoints is not None and store.checkpoints.is_relied_on
+
+
+def forget_checkpoints(stores: Stores) -> None:
+    """Remove the records that a release without checkpoints may have outdated. None of those opens a kept store."""
+    for ids in stores.existing():
+        if stores.record_kind(*ids) is not RecordKind.RELIED_ON:
+            stores.forget_checkpoint(*ids)
+
+
+class Custody:
+    """Guards the durable states of one node's replicas. Methods that take `Ids` block, and need the store closed."""
+
+    def __init__(self, stores: Stores, folder: SnapshotFolder, log: NodeLog) -> None:
+        self._stores = stores
+        self._folder = folder
+        self._log = log
+        self.suspects: dict[Ids, str] = {}
+        """The reason for each suspect that the start has found."""
+
+    # --- bases ---
+
+    def base_position(self, held: Held) -> int:
+        """Return the position of the replica's newest base, or 0."""
+        checkpoints = held.store.checkpoints
+        position = checkpoints.base_position if checkpoints is not None and checkpoints.is_relied_on else 0
+        return max(position, self._snapshot_position(_ids(held)))
+
+    def trimmable(self, held: Held) -> int:
+        """Return the last position that may leave the replica's log.
+
+        That is the one which the log records as covered, unless the replica has fallen back on an older base. The log
+        then also keeps that base's last entry, whose epoch a start needs.
+        """
+        recorded = self._log.snapshot_position(held.partition_id)
+        if not recorded or held.replica.log_only or (base := self.base_position(held)) >= recorded:
+            return recorded
+        return max(base - 1, 0) if base >= held.replica.first_position - 1 else recorded
+
+    def has_current_snapshot(self, held: Held) -> bool:
+        """Return whether a snapshot covers all that the log records as covered, or nothing is recorded."""
+        return self._snapshot_position(_ids(held)) >= self._log.snapshot_position(held.partition_id)
+
+    def has_other_base(self, ids: Ids) -> bool:
+        """Return whether a snapshot or the whole log could rebuild the store."""
+        snapshot, recorded = self._snapshot_position(ids), self._log.snapshot_position(ids[0])
+        return snapshot >= recorded or self._log.first_position(ids[0]) <= max(snapshot, 1)
+
+    def _snapshot_position(self, ids: Ids) -> int:
+        recorded = self._log.snapshot_position(ids[0])
+        return max((each.position for each in self._folder.all(*ids) if each.is_installed(recorded)), default=0)
+
+    # --- a running replica ---
+
+    def rely(self, held: Held) -> None:
+        """Make the store's next checkpoint its base, unless the present one is being revoked."""
+        if (checkpoints := held.store.checkpoints) is not None and checkpoints.may_begin:
+            checkpoints.is_relied_on = True
+
+    def release_log(self, held: Held) -> bool:
+        """Record in the log that a relied-on checkpoint covers it. Return whether that covers more than before."""
+        checkpoints, partition = held.store.checkpoints, held.partition_id
+        if checkpoints is None or not checkpoints.is_relied_on:
+            return False
+        position = checkpoints.base_position
+        if position <= self._log.snapshot_position(partition) or (epoch := held.replica.epoch_at(position)) is None:
+            return False
+        self._log.append_snapshot(partition, epoch, position)
+        return True
+
+    def snapshot_removal(self, held: Held) -> Callable[[], None] | None:
+        """Return the work that deletes the replica's snapshots, if a relied-on checkpoint is as new as all of them.
+
+        The caller must hold the node's lock on copies until the work is done.
+        """
+        checkpoints, newest = held.store.checkpoints, self._folder.newest(*_ids(held))
+        if checkpoints is None or not checkpoints.is_relied_on or newest is None:
+            return None
+        return partial(self._folder.remove_all, *_ids(held)) if newest.position <= checkpoints.base_position else None
+
+    def stop_relying(self, held: Held, *, is_replaced: bool = False) -> bool:
+        """Let the checkpoint be revoked and the store replaced, if another base allows it. Return whether it does.
+
+        `is_replaced`: the log has recorded a peer's snapshot, which is the base from now on.
+        """
+        if not (is_relied_on(held.store) or held.store.is_stand_in):
+            return True
+        if not (is_replaced or self.has_other_base(_ids(held))):
+            return False
+        if (checkpoints := held.store.checkpoints) is not None:
+            checkpoints.is_relied_on, checkpoints.base_position = False, 0
+        return True
+
+    async def revoke(self, held: Held, executor: BlockingExecutor, write: Write | None = None) -> None:
+        """Revoke a checkpoint that is not relied on, in a thread. Raises StoreError."""
+        if (checkpoints := held.store.checkpoints) is not None and checkpoints.is_pinning:
+            with checkpoints.suspended():
+                await executor.run(partial(write or call, checkpoints.revoke))
+
+    async def clear_for_swap(self, held: Held, executor: BlockingExecutor, write: Write | None) -> None:
+        """Remove the record that a power cut could pair with a new file, once `stop_relying` has allowed that.
+
+        A store that has failed its verification goes as a whole. Raises OSError, as the other steps of a swap do.
+        """
+        if held.store.is_stand_in:
+            await executor.run(partial(write or call, partial(self._stores.forget_checkpoint, *_ids(held))))
+            await executor.run(partial(self._stores.discard, *_ids(held)))
+        try:
+            await self.revoke(held, executor, write)
+        except StoreError as error:
+            raise error.__cause__ or error from None
+
+    def survives_failed_sync(self, held: Held) -> bool:
+        """Return whether the store is kept after a failed sync, and so must return to its checkpoint."""
+        checkpoints = held.store.checkpoints
+        return held.store.is_stand_in or (checkpoints is not None and checkpoints.base_position > 0)
+
+    def reopen(self, ids: Ids) -> Store:
+        """Return a suspect to its checkpoint, check its pages, and open it. Raises StoreError, OSError."""
+        return self._stores.reopen(*ids)
+
+    # --- closed stores ---
+
+    def is_kept(self, ids: Ids) -> bool:
+        """Return whether the store may be the only copy of what the log has trimmed. Raises OSError."""
+        kind = self._stores.record_kind(*ids)
+        return kind is RecordKind.RELIED_ON or (kind is RecordKind.DAMAGED and self._lacks_other_base(ids))
+
+    def _lacks_other_base(self, ids: Ids) -> bool:
+        return self._log.knows(ids[0]) and not self.has_other_base(ids)
+
+    def review(self, stop: LastStop, *, checks_pages: bool) -> list[Ids]:
+        """At a start, undo all that the last stop may have damaged. Return the kept stores. Raises OSError.
+
+        A kept store returns to its checkpoint after every stop, because a sync may have failed without a trace.
+        """
+        kept = []
+        for ids in self._stores.existing():
+            if self.is_kept(ids):
+                kept.append(ids)
+                if not self.roll_back(ids):
+                    self.suspects[ids] = "the record of its checkpoint is damaged"
+                elif stop is LastStop.KEEPS_CRASHING:
+                    self.suspects[ids] = "the process crashed again and again"
+            elif not (stop.trusted or (stop is LastStop.MACHINE_CRASHED and self._stores.roll_back(*ids))):
+                self._stores.discard(*ids)
+            if checks_pages and ids not in self.suspects and (damage := self._stores.structural_damage(*ids)):
+                self.set_aside(ids, damage)
+        return kept
+
+    def set_aside(self, ids: Ids, damage: object) -> None:
+        """Move a damaged store to the trash, or list a kept one among the suspects. Raises OSError."""
+        if self.is_kept(ids):
+            self.suspects[ids] = f"its store is damaged ({damage})"
+        else:
+            _log.error("the store of partition %d is damaged, and is rebuilt: %s", ids[0], damage)
+            self._stores.retire(*ids)
+
+    def roll_back(self, ids: Ids) -> bool:
+        """Return a kept store to its checkpoint, which must precede its opening; False if the record is damaged."""
+        return self._stores.roll_back(*ids)
+
+    def kept_state(self, ids: Ids) -> Applied | None:
+        """Return a kept store to its checkpoint, and tell how far that has applied; None if it is damaged."""
+        with suppress(StoreBroken), closing(self.reopen(ids)) as store:
+            return store.applied()
+        return None
+
+    def discard_outdated(self, ids: Ids) -> None:
+        """Delete a store that the log does not continue, to make room for the restore of a snapshot that it does."""
+        assert self._snapshot_position(ids) >= self._log.first_position(ids[0]) - 1, "no other base is left"
+        self._stores.discard(*ids)
+
+    def discard_new(self, ids: Ids) -> None:
+        """Delete what is left of a store that could not be created."""
+        self._stores.discard(*ids)
+
+    def discard_unsynced(self, ids: Ids, cause: StoreError) -> StoreBroken:
+        """Delete a store whose sync has failed, unless it is kept. Return the error that stops the node.
+
+        After a failed sync the kernel may have dropped its pages, and reports that only once.
+        """
+        failure = f"the store of partition {ids[0]} could not be made durable ({cause})"
+        try:
+            if self.is_kept(ids):
+                return StoreBroken(f"{failure}: start the node again, and it returns to its checkpoint")
+            self._stores.discard(*ids)
+        except OSError as error:
+            remedy = "check the disk and restart the machine"
+            return StoreBroken(f"{failure}, and removing it failed too ({error}): {remedy}")
+        return StoreBroken(
+            f"{failure} and was thrown away: start the node again, and it is rebuilt from its snapshot and the log"
+        )
+
+    def retire(self, ids: Ids) -> None:
+        """Delete the snapshots of a replica that was dropped by order, and move its store to the trash."""
+        self._folder.remove_all(*ids)
+        self._stores.retire(*ids)
+
+    def retire_ahead_of_log(self, ids: Ids) -> None:
+        """Move a store to the trash that an operator has given up with `--accept-loss`."""
+        self._stores.retire(*ids)
+
+
+def _ids(held: Held) -> Ids:
+    return held.partition_id, held.replica.replica

@@ -1,0 +1,138 @@
+"""Verifies a large store that is in doubt, and lets its replica go on from the store's checkpoint.
+
+Such a store is the node's only copy (`storage/custody.py`), so it is repaired where it lies. An empty *stand-in* takes
+its place, with which the replica logs and votes. The store returns to its checkpoint, and its pages and rows are read
+from the disk and verified. The replica then applies its log again. This heals all damage outside the checkpoint, as
+from a failed sync, a damaged lock file or bad memory. `repair.py` asks a peer only if it fails.
+"""
+
+from __future__ import annotations
+
+import logging
+from contextlib import suppress
+from functools import partial
+from math import inf
+from typing import Final
+
+from trizone.cluster.runtime.pace import Pace
+from trizone.dynamo.codec import CorruptItem
+from trizone.storagenode.core.log_errors import LogBroken, LogCorrupt
+from trizone.storagenode.core.store_errors import DAMAGE, StoreError, StoreLocked, is_out_of_space
+from trizone.storagenode.replicas.health import Damage, Found
+from trizone.storagenode.replicas.hosted import HostedReplica
+from trizone.storagenode.replicas.node_parts import NodeParts
+from trizone.storagenode.replicas.replacing.causes import Cause
+from trizone.storagenode.replicas.replacing.replacer import HalfReplaced, Replacement
+from trizone.storagenode.snapshots.walking import RowsDamaged, require_whole
+from trizone.storagenode.storage import layout
+from trizone.storagenode.storage.custody import is_relied_on
+from trizone.storagenode.storage.formats import StoreUnknown
+from trizone.storagenode.storage.store import Staged, Store
+
+KEYS_TIMEOUT_S: Final = 2.0
+"""How long to wait for encryption keys that are on their way. Without them, the scrub verifies the rows later."""
+RELAPSE_S: Final = 600.0
+"""A store that is damaged again so soon may have a flaw that the verification misses, so its peers are asked first."""
+
+_log = logging.getLogger(__name__)
+
+
+class _Reopened:
+    """Owns a reopened store until the swap, and its stand-in afterwards."""
+
+    def __init__(self) -> None:
+        self.store: Store | None = None
+        self.damage: BaseException | None = None
+
+    def swap(self, into: Store) -> None:
+        assert self.store is not None
+        into.take_over(self.store)
+
+    def discard(self) -> None:
+        store, self.store = self.store, None
+        if store is not None:
+            store.close()
+
+
+class Reopening:
+    """Reopens the doubted stores of a node, one at a time. `pace` limits the verification."""
+
+    def __init__(self, parts: NodeParts, pace: Pace) -> None:
+        self._parts = parts
+        self._pace = pace
+        self._reopened_at: dict[int, float] = parts.replicas.notes()
+
+    async def attempt(self, hosted: HostedReplica) -> None:
+        """Try once to repair a damaged replica from its checkpoint, if it relies on one. Raises a lack of space.
+
+        A store whose rows prove damaged is used all the same, so that it can serve the others if no peer has them.
+        """
+        parts = self._parts
+        if hosted.dropped or not hosted.health.trusts_own_files:
+            return
+        if is_relied_on(hosted.store) and hosted.health.is_worse_than_checkpoint:
+            await self._stand_aside(hosted)
+            if parts.clock.boottime() < self._reopened_at.pop(hosted.partition_id, -inf) + RELAPSE_S:
+                return
+        reopened = _Reopened()
+
+        def resumed() -> None:
+            self._reopened_at[hosted.partition_id] = parts.clock.boottime()
+            if (damage := reopened.damage) is not None:
+                fault = Damage.ROW if isinstance(damage, CorruptItem) else Damage.STORE
+                hosted.change_health(Found(fault, str(damage)))
+                hosted.change_health(Found(Damage.CHECKPOINT, ""))
+
+        def is_wanted() -> bool:
+            return hosted.store.is_stand_in and hosted.health.trusts_own_files
+
+        build = partial(self._verify, hosted, reopened)
+        try:
+            if is_wanted():
+                await parts.replacer.replace(hosted, Replacement(Cause.REOPENING, build, is_wanted, on_resumed=resumed))
+        except (HalfReplaced, StoreUnknown):
+            raise
+        except (OSError, StoreError, *DAMAGE) as error:
+            if is_out_of_space(error):
+                raise
+            if not hosted.dropped:
+                _log.error("partition %d cannot be rebuilt from its checkpoint: %s", hosted.partition_id, error)
+        finally:
+            reopened.discard()
+
+    async def _stand_aside(self, hosted: HostedReplica) -> None:
+        """Close the store, so that nothing more is written to it, and go on with a stand-in."""
+        old = self._parts.stores.stand_in(hosted.partition_id, hosted.replica.replica)
+        try:
+            hosted.stand_aside(old)
+            await self._parts.executor.run(old.close)
+        except BaseException:  # including cancellation: a store left open cannot be opened again
+            old.close()
+            raise
+
+    async def _verify(self, hosted: HostedReplica, reopened: _Reopened) -> Staged:
+        """Open the store at its checkpoint, and verify its rows."""
+        parts = self._parts
+
+        def reopen() -> Store:
+            reopened.store = parts.custody.reopen((hosted.partition_id, hosted.replica.replica))
+            return reopened.store
+
+        store = await parts.executor.run(reopen)
+        if (position := store.applied().position) > hosted.replica.last_position:
+            raise LogBroken(
+                f"the log of partition {hosted.partition_id} ends before position {position}, which was applied, so "
+                f"that the end of the log is lost: {LogCorrupt.REMEDY}"
+            )
+        store.keys = keys = hosted.store.keys
+        if (row := store.row(layout.ENCRYPTION_KEY)) is not None:
+            keys.learn_stored(row)
+        if keys.missing and keys.record is not None:
+            await parts.keys.wait_for(keys.record.keys, KEYS_TIMEOUT_S)
+            keys.refresh()
+        try:
+            with suppress(StoreLocked):
+                await require_whole(store, parts.executor, hosted.pages, self._pace.take)
+        except RowsDamaged as error:
+            reopened.damage = error.__cause__ or error
+        return Staged(reopened, store)
