@@ -253,7 +253,7 @@ MUTANTS.add(
 )
 MUTANTS.add("no sync of the file", None, DAMAGED, replaced(Checkpoints, "_sync_file", lambda _: None))
 MUTANTS.add("no sync of the names", None, "a checkpoint is lost", replaced(Checkpoints, "sync_names", lambda _: None))
-MUTANTS.add("no new pin after a kill", None, DAMAGED, replaced(Checkpoints, "resume", lambda _: None))
+MUTANTS.add("no new pin after a kill", None, DAMAGED, replaced(Checkpoints, "resume", lambda _, **__: None))
 MUTANTS.add(
     "a resize ends the pin", None, DAMAGED, replaced(Checkpoints, "unpinned", lambda self: nullcontext(self.close()))
 )
@@ -265,11 +265,16 @@ MUTANTS.add("the meta pages stay", None, DAMAGED, replaced(record, "write_metas"
 @MUTANTS.register(None, DAMAGED)
 def the_record_of_a_killed_process_counts_as_durable():
     resume, write = Checkpoints.resume, keeping.write_record
-    unsynced = replaced(keeping, "write_record", lambda *given: given[2] and write(*given)).checked()
 
-    def resume_without_sync(self):
+    def write_if_new(disk, folder, content):
+        if record.read_record(disk, folder) != content:
+            write(disk, folder, content)
+
+    unsynced = replaced(keeping, "write_record", write_if_new).checked()
+
+    def resume_without_sync(self, **named):
         with unsynced:
-            resume(self)
+            resume(self, **named)
 
     with replaced(Checkpoints, "resume", resume_without_sync):
         yield

@@ -309,7 +309,7 @@ async def test_the_trash_is_emptied_by_need_and_by_age(made):
 async def test_a_start_finishes_an_interrupted_drop(made):
     member = made.cluster.nodes[0]
     registry = member.node.registry
-    registry._remove_files = lambda *_: made.cluster.start_work(member.crash())
+    registry._custody.retire = lambda *_: made.cluster.start_work(member.crash())
     await call(made, "DeleteTable", TableName="gone")
     assert await until(lambda: member.down, 2)
     assert len(files(member, "partitions")) == 3  # with the ledger

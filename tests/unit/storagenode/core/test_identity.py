@@ -102,7 +102,7 @@ def test_the_mark_of_encrypted_data_survives_starts_and_changes_only_the_stored_
         start_identity(disk, "node", "c2", SeededRandom(1), lambda: None)
 
 
-@pytest.mark.parametrize("steps", [("set", "set_deflated"), ("set_deflated", "set")])
+@pytest.mark.parametrize("steps", [("set", "set_upgraded"), ("set_upgraded", "set")])
 def test_each_mark_keeps_the_other(steps: tuple[str, str]) -> None:
     disk = SimulatedDisk()
     for step in steps:

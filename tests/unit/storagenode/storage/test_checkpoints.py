@@ -17,6 +17,7 @@ from tests.unit.storagenode.storage.stores import put
 from trizone.storagenode.core.identity import accept_loss, start_identity
 from trizone.storagenode.core.store_errors import MapFull
 from trizone.storagenode.storage.checkpoints.schedule import CheckpointStep, Schedule, Unsaved
+from trizone.storagenode.storage.custody import forget_checkpoints
 from trizone.storagenode.storage.lmdb_stores import LmdbStores
 from trizone.storagenode.storage.store import StoreBroken
 
@@ -154,7 +155,7 @@ def test_checkpoints_are_forgotten_once_an_older_release_has_run(stores, store):
     disk = SimulatedDisk()
 
     def start():
-        start_identity(disk, "node", "c", SeededRandom(1), stores.forget_checkpoints)
+        start_identity(disk, "node", "c", SeededRandom(1), lambda: forget_checkpoints(stores))
         return stores.roll_back(1, 1)
 
     def run_older_release():

@@ -8,6 +8,7 @@ from unittest.mock import Mock
 import lmdb
 import pytest
 
+from tests.support.builders.custody import start_on
 from tests.support.damage.pages import WRONG_TRANSACTIONS, Pages, change_last_transaction, put_back
 from tests.support.damage.stores import KEYS, READS, WRITES, batch_at
 from tests.support.walks import verified
@@ -15,7 +16,6 @@ from trizone.cluster.runtime.local_disk import UnsyncedDisk
 from trizone.storagenode.core.store_errors import DAMAGE, StoreBroken, StoreFull
 from trizone.storagenode.storage import layout, lmdb_environment, lmdb_store, lmdb_walks
 from trizone.storagenode.storage.integrity import tallies, verified_reads
-from trizone.storagenode.storage.integrity.crash_file import retire_crashing_stores
 from trizone.storagenode.storage.lmdb_store import LmdbStore
 from trizone.storagenode.storage.lmdb_stores import LmdbStores
 from trizone.storagenode.storage.row_sums import RowWalk
@@ -152,7 +152,7 @@ def test_a_crash_costs_only_the_damaged_store(tmp_path, monkeypatch, is_unreadab
         damage(min((tmp_path / "partitions").iterdir()), point_to_a_later_leaf)
     for tracebacks, left in (("", [(1, 1), (2, 2)]), ("Fatal Python error: Aborted", [(2, 2)])):
         (tmp_path / "crash").write_text(tracebacks)
-        retire_crashing_stores(UnsyncedDisk(), str(tmp_path), stores, LastStop.PROCESS_CRASHED)
+        start_on(stores, LastStop.PROCESS_CRASHED, UnsyncedDisk(), tmp_path)
         assert (stores.existing(), (tmp_path / "crash").read_text()) == (left, "")
 
 
@@ -162,7 +162,7 @@ def test_repeated_kills_cost_only_the_damaged_store(tmp_path):
         filled(stores.open(partition, partition)).thing.close()
     damage(min((tmp_path / "partitions").iterdir()), point_to_a_later_leaf)
     (tmp_path / "crash").touch()
-    retire_crashing_stores(UnsyncedDisk(), str(tmp_path), stores, LastStop.KEEPS_BEING_KILLED)
+    start_on(stores, LastStop.KEEPS_BEING_KILLED, UnsyncedDisk(), tmp_path)
     assert stores.existing() == [(2, 2)]
 
 

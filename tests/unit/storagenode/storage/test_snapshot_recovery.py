@@ -6,6 +6,7 @@ import errno
 from contextlib import nullcontext
 from dataclasses import replace
 from random import Random
+from types import SimpleNamespace
 from unittest.mock import patch
 
 import lmdb
@@ -21,6 +22,7 @@ from trizone.replication.timing import Timing
 from trizone.storagenode.core.log_errors import LogBroken, LogCorrupt
 from trizone.storagenode.log.node_log import RecoveredReplica
 from trizone.storagenode.replicas.replacing.start import StoreStarter
+from trizone.storagenode.storage.custody import Custody
 from trizone.storagenode.storage.lmdb_environment import _lmdb_errors
 from trizone.storagenode.storage.snapshot_folder import SnapshotFolder
 from trizone.storagenode.storage.snapshot_manifest import Manifest
@@ -75,7 +77,10 @@ def recover(
     if applied:
         store.write(WriteBatch(Applied(applied, 2)))
     summary = log_summary(found)
-    starter = StoreStarter(stores, folder, 0)
+    log = SimpleNamespace(
+        snapshot_position=lambda _: found.snapshot_position, first_position=lambda _: found.first_position
+    )
+    starter = StoreStarter(stores, folder, Custody(stores, folder, log), 0)
     store, _ = starter.start(found, summary.first_position, is_urgent=True)
     replica = Replica(
         replica=REPLICA,

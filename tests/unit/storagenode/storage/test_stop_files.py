@@ -8,6 +8,7 @@ from random import Random
 
 import pytest
 
+from tests.support.builders.custody import start_on
 from tests.support.simulated.disk import SimulatedDisk
 from tests.support.simulated.stores import MemoryStores
 from trizone.cluster.runtime.local_disk import UnsyncedDisk
@@ -16,7 +17,6 @@ from trizone.storagenode.storage.stop_files import (
     UNSTEADY_MAX,
     LastStop,
     count_start,
-    discard_untrusted,
     last_stop,
     record_clean,
     record_running,
@@ -104,7 +104,10 @@ def test_a_power_cut_during_a_start_is_no_reason_to_trust(
 def test_only_trusted_environments_are_kept(stop: LastStop, kept: list[tuple[int, int]]) -> None:
     stores = MemoryStores()
     stores.open(1, 1)
-    discard_untrusted(stop, stores)
+    disk = SimulatedDisk()
+    disk.make_directory("data")
+    disk.open("data/crash", create=True).close()
+    start_on(stores, stop, disk)
     assert stores.existing() == kept
 
 
