@@ -32,7 +32,7 @@ SMALL = {
     "snapshot_bytes_per_second": 4 << 20,
 }
 SMALL_STORES = {"large_store_bytes": DEFAULT_LARGE_STORE_BYTES}
-"""For stories about the transfer of snapshots. Large stores send their files instead."""
+"""For stories about snapshots. Large stores keep none, and send their files instead."""
 ROOMY = {"log_bytes_max": 64 << 20}
 AT_REST_S = REST_S + COMPACT_INTERVAL_S + 11
 PADDING = 2000
@@ -50,8 +50,9 @@ class SnapshotCluster:
         zones: tuple[int, ...] = (1, 1, 1),
         **settings: Any,
     ) -> None:
-        # Stories about sizes take an odd seed, since they need items that take as much room as their padding.
-        settings = {**SMALL, "compress_large_stores": has_large_stores(seed), **settings}
+        # Stories about sizes and snapshots take an odd seed, whose stores stay small and do not deflate their padding.
+        sizes = {} if has_large_stores(seed) else {**SMALL_STORES, "compress_large_stores": False}
+        settings = {**SMALL, **sizes, **settings}
         shape = Shape(zones, partitions, settings=settings)
         self.cluster = SimulatedCluster(seed, folder, routers=1, shape=shape)
         self.client = SimulatedClient(self.cluster, "client")
