@@ -438,7 +438,7 @@ class StorageNode:
         self._loops += [
             self.encrypting.run,
             *self.snapshots.loops,
-            partial(self.space.run, parts.executor),
+            partial(self.space.run, parts.executor, lambda: self.log.new_segment_bytes),
             *self.upkeep.loops,
             self.feeds.run,
         ]

@@ -16,6 +16,7 @@ import threading
 from array import array
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
+from itertools import accumulate
 from typing import Final
 
 from trizone.cluster.runtime.disk import Disk
@@ -85,12 +86,12 @@ class _Opened:
 class NodeLog:
     """One node's log. Made by `open`."""
 
-    def __init__(self, segments: Segments, segment_bytes: int, found: Scan) -> None:
+    def __init__(self, segments: Segments, found: Scan) -> None:
         self._segments = segments
         self._index = found.index
         self._files = FrameFiles(segments, found)
         self._waiting = FlushQueue()
-        self._batch_bytes_max = min(BATCH_BYTES_MAX, segment_bytes // 4)
+        self._batch_bytes_max = _batch_bytes_max(segments)
         self._opened = {
             partition: _Opened(replica.replica, replica.positions.last, replica.snapshot_position, replica.hard_state)
             for partition, replica in found.index.replicas.items()
@@ -113,6 +114,7 @@ class NodeLog:
         """Read the log back, make its tail durable and count this start.
 
         `machine_crashed`: the machine went down without a clean stop (`storagenode.storage.stop_files`).
+        `segment_bytes` is the size up to which segments grow.
         `before_writing` gets the count of flushes while the files are unchanged, and may refuse the log.
 
         Raises LogCorrupt, LogFull, LogBroken, and OSError if files cannot be read.
@@ -124,7 +126,7 @@ class NodeLog:
             found = scan(segments, machine_crashed=machine_crashed)
             before_writing(flushes := found.flushes)
             cut_tail(segments, found)
-            log = cls(segments, segment_bytes, found)
+            log = cls(segments, found)
             log._files.rewrite_tail(found)
             log._waiting.add_record(records.INCARNATION, 0, found.index.incarnation + 1, 0)
             log.write(batch := log.take())
@@ -244,6 +246,7 @@ class NodeLog:
         with self._indexing:
             if len(blocks) == 2:  # a new segment: it has only its opening checkpoint and this frame
                 self._index.spill(segment)  # frees the memory of older segments' locations
+                self._batch_bytes_max = _batch_bytes_max(self._segments)
             self._put(batch, location(segment, offset + FRAME_HEADER_BYTES))
         # If all is flushed and the last append was a pair (partition, entries), cross-check that partition.
         if not self._waiting and batch.number == self._batches_taken and len(last := batch.puts[-1]) == 2:
@@ -429,6 +432,20 @@ class NodeLog:
         """Bytes that the log takes on the disk, spares included."""
         return self._segments.size
 
+    def segment_offsets(self) -> dict[int, int]:
+        """Return for each kept segment the bytes of the kept ones before it."""
+        numbers = range(self.oldest_segment, self.current_segment + 1)
+        return dict(zip(numbers, accumulate(map(self._segments.size_of, numbers), initial=0), strict=False))
+
+    @property
+    def new_segment_bytes(self) -> int:
+        """The size that a new segment would get now."""
+        return self._segments.new_bytes
+
+    def note_stored_bytes(self, size: int) -> None:
+        """Record the size of the node's stores, with which segments grow too."""
+        self._segments.stored_bytes = size
+
     def fill_reserve(self) -> None:
         """Try to allocate what the reserve lacks; blocks. Look at `low_on_space` for the outcome."""
         self._files.fill_reserve()
@@ -436,6 +453,11 @@ class NodeLog:
     def close(self) -> None:
         """Close the files. What was not written is lost."""
         self._segments.close()
+
+
+def _batch_bytes_max(segments: Segments) -> int:
+    """Return a size of which several batches fit into the next segment, since a full disk cannot enlarge that."""
+    return min(BATCH_BYTES_MAX, segments.next_bytes // 4)
 
 
 def _entry_at(body: bytes, offset: int, partition: int, position: int) -> Entry | None:

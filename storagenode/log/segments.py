@@ -1,6 +1,6 @@
 """The files of the log: preallocated segments, numbered without gaps, and spares that will become the next ones.
 
-All have the same size, except a segment created for an oversized batch, which is never reused.
+Their sizes differ: `segment_sizes.py` chooses that of a new file, and one is enlarged for a batch that needs it.
 
 A *spare* is an allocated file that only needs renaming: a new one, or a trimmed segment. A full segment may have a
 *summary* file beside it, which spares recovery from reading the segment (`summary.py`).
@@ -10,10 +10,12 @@ from __future__ import annotations
 
 import errno
 import threading
+from contextlib import closing
 from typing import Final
 
 from trizone.cluster.runtime.disk import FULL_ERRORS, Disk, File
 from trizone.cluster.runtime.files import read_file
+from trizone.storagenode.log.segment_sizes import segment_bytes_for
 
 SPARES_KEPT: Final = 1
 """Spares above the reserve that recycling leaves: more would hold disk space that the log may never need again."""
@@ -31,6 +33,7 @@ class Segments:
     """Opens, creates and recycles segment files. Calls may come from several threads.
 
     `reserve` spare files are kept allocated ahead, so that a log on a full file system can go on for that long.
+    `segment_bytes` is the largest size of a new file.
     """
 
     def __init__(self, disk: Disk, directory: str, segment_bytes: int, reserve: int) -> None:
@@ -45,17 +48,38 @@ class Segments:
         self.numbers = sorted(
             int(name.removesuffix(_SEGMENT_SUFFIX), 16) for name in names if name.endswith(_SEGMENT_SUFFIX)
         )
-        self._spares = sorted(
-            int(name.removesuffix(_SPARE_SUFFIX), 16) for name in names if name.endswith(_SPARE_SUFFIX)
-        )
+        spares = sorted(int(name.removesuffix(_SPARE_SUFFIX), 16) for name in names if name.endswith(_SPARE_SUFFIX))
+        self._spares = {spare: self._size_of_spare(spare) for spare in spares}
         self._sizes = {number: self.file(number).size() for number in self.numbers}
         self.size = 0
         """Bytes on the disk, spares included. Every write asks for it."""
+        self.stored_bytes = 0
+        """The size of the node's stores, as last told."""
         self._add_up()
 
     def _add_up(self) -> None:
-        sizes = [max(self._segment_bytes, self._sizes.get(number, 0)) for number in tuple(self.numbers)]
-        self.size = sum(sizes) + len(self._spares) * self._segment_bytes
+        in_use = sum(self._sizes.values())
+        self._full_bytes = in_use - self.size_of(max(self._sizes, default=0))
+        self.size = in_use + sum(self._spares.values())
+
+    def _size_of_spare(self, spare: int) -> int:
+        with closing(self._disk.open(self._spare_path(spare))) as file:
+            return file.size()
+
+    def size_of(self, number: int) -> int:
+        """The bytes of a segment; 0 if it is gone."""
+        return self._sizes.get(number, 0)
+
+    @property
+    def new_bytes(self) -> int:
+        """The size that a new file would get now."""
+        return segment_bytes_for(self._full_bytes, self.stored_bytes, self._segment_bytes)
+
+    @property
+    def next_bytes(self) -> int:
+        """The size that the next segment has at least."""
+        smallest = segment_bytes_for(0, 0, self._segment_bytes)  # a crash can leave a spare that is shorter
+        return max(smallest, min(tuple(self._spares.values()), default=0))
 
     @property
     def spares(self) -> int:
@@ -83,19 +107,20 @@ class Segments:
         if number not in self.numbers:
             if not self._spares:
                 self._allocate_spare()
-            self._disk.rename(self._spare_path(self._spares[0]), self._segment_path(number))
-            del self._spares[0]
+            spare = min(self._spares)
+            self._disk.rename(self._spare_path(spare), self._segment_path(number))
+            self._sizes[number] = self._spares.pop(spare)
             self.numbers.append(number)
         self._disk.sync_directory(self._directory)
         file = self.file(number)
-        if file.size() < max(self._segment_bytes, least):
-            file.allocate(max(self._segment_bytes, least))
+        if file.size() < (size := max(segment_bytes_for(0, 0, self._segment_bytes), least)):
+            file.allocate(size)
         self._sizes[number] = file.size()
         self._add_up()
         return file
 
     def recycle(self, number: int, *, reuse: bool = True) -> None:
-        """Turn the unused oldest or newest segment into a spare. Delete it if it is oversized or spares suffice."""
+        """Turn the unused oldest or newest segment into a spare. Delete it if its size is wrong or spares suffice."""
         assert number in (self.numbers[0], self.numbers[-1]), "removing any other would leave a gap"
         with self._lock:
             file = self._files.pop(number, None)
@@ -103,19 +128,25 @@ class Segments:
                 file.close()
         if self._disk.exists(self._summary_path(number)):
             self._disk.remove(self._summary_path(number))
-        is_larger = self._sizes.pop(number, 0) > self._segment_bytes
-        # The last condition does the renaming. The file is deleted if it is not wanted as a spare, or if that fails.
-        if is_larger or not reuse or len(self._spares) >= self._reserve + SPARES_KEPT or not self._make_spare(number):
+        size = self._sizes.pop(number)
+        self._add_up()
+        if not (reuse and self._is_worth_keeping(size) and self._make_spare(number, size)):
             self._disk.remove(self._segment_path(number))
         self.numbers.remove(number)
         self._add_up()
         self._disk.sync_directory(self._directory)
 
+    def _is_worth_keeping(self, size: int) -> bool:
+        """Return whether a file of this size should become a spare. On a full disk, there may be no other."""
+        if size > self._segment_bytes or len(self._spares) >= self._reserve + SPARES_KEPT:
+            return False
+        return self.low or self.new_bytes <= size <= 2 * self.new_bytes
+
     def remove_spares(self) -> None:
         """Delete the spares, which still hold what was written to them as segments."""
-        while self._spares:
-            self._disk.remove(self._spare_path(self._spares[-1]))
-            self._spares.pop()
+        for spare in sorted(self._spares, reverse=True):
+            self._disk.remove(self._spare_path(spare))
+            del self._spares[spare]
         self._add_up()
 
     def erase(self, number: int, offset: int, length: int) -> None:
@@ -157,7 +188,7 @@ class Segments:
                 file.close()
             self._files.clear()
 
-    def _make_spare(self, number: int) -> bool:
+    def _make_spare(self, number: int, size: int) -> bool:
         """Rename a segment; False if the disk has no space for the new name."""
         spare = self._unused_spare()
         try:
@@ -166,18 +197,19 @@ class Segments:
             if error.errno not in FULL_ERRORS:
                 raise
             return False
-        self._spares.append(spare)
+        self._spares[spare] = size
         return True
 
     def _allocate_spare(self) -> None:
-        if self._disk.free(self._directory) < self._segment_bytes:
+        size = self.new_bytes
+        if self._disk.free(self._directory) < size:
             # On ext4 a failing fallocate holds every free block until the file is removed, and other writes fail.
             raise OSError(errno.ENOSPC, "no space for a log segment")
         spare = self._unused_spare()
         path = self._spare_path(spare)
         file = self._disk.open(path, create=True)
         try:
-            file.allocate(self._segment_bytes)
+            file.allocate(size)
             file.sync()
         except OSError:
             file.close()
@@ -185,7 +217,7 @@ class Segments:
             raise
         file.close()
         self._disk.sync_directory(self._directory)
-        self._spares.append(spare)
+        self._spares[spare] = size
         self._add_up()
 
     def _unused_spare(self) -> int:

@@ -133,7 +133,7 @@ class SnapshotKeeper:
 
     def _observe(self) -> None:
         """Note whose logs have grown, and tell each replica whether it can start an empty follower by a snapshot."""
-        now = self._clock.boottime()
+        now, stored_bytes = self._clock.boottime(), 0
         for hosted in self._replicas:
             partition, position = hosted.partition_id, hosted.replica.last_position
             if self._grown_at.get(partition, (-1, now))[0] != position:
@@ -142,6 +142,8 @@ class SnapshotKeeper:
             self._bases.notice(hosted)
             live = hosted.store.space().live if self._is_sound(hosted, now) else 0
             hosted.replica.sending.starts_with_snapshot = SNAPSHOT_START_BYTES < live < self._space.free // 2
+            stored_bytes += live
+        self._log.note_stored_bytes(stored_bytes)
 
     def _rests(self, hosted: HostedReplica) -> bool:
         position, since = self._grown_at.get(hosted.partition_id, (-1, 0.0))
@@ -165,7 +167,7 @@ class SnapshotKeeper:
                 pins.append((Pin(segment, cost), hosted))
         pins.sort(key=lambda each: each[0])
         settings = self._settings
-        count = worth_releasing([pin for pin, _ in pins], end, settings.log_segment_bytes, settings.snapshot_log_bytes)
+        count = worth_releasing([pin for pin, _ in pins], end, log.segment_offsets(), settings.snapshot_log_bytes)
         paying = [hosted for _, hosted in pins[:count]]
         if self._space.short and not self._space.request(sum(each.store.space().live for each in paying)):
             return []  # a segment goes only when all of its replicas have a snapshot

@@ -21,7 +21,7 @@ about as large as the stores, and its bound grows with them.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from typing import Final, NamedTuple
 
 from trizone.storagenode.log.node_log import NodeLog
@@ -138,17 +138,17 @@ def snapshot_cost(live_bytes: int, *, rests: bool) -> float:
     return (live_bytes + SNAPSHOT_OVERHEAD_BYTES) * (RESTING_SHARE if rests else 1)
 
 
-def worth_releasing(pins: Sequence[Pin], end: int, segment_bytes: int, min_bytes: int) -> int:
+def worth_releasing(pins: Sequence[Pin], end: int, offsets: Mapping[int, int], min_bytes: int) -> int:
     """Return how many of the sorted pins, from the first on, free at least their cost and `min_bytes` by snapshots.
 
     Segments from `end` on cannot be trimmed yet. Those before the first pin do not count, even if a follower keeps
-    them, because they have paid for earlier snapshots.
+    them, because they have paid for earlier snapshots. `offsets` has the log's bytes before each segment.
     """
     count, cost = 0, 0.0
     for number, pin in enumerate(pins, 1):
         cost += pin.cost
         until = min(pins[number].segment, end) if number < len(pins) else end
-        if (until - pins[count].segment) * segment_bytes >= max(cost, min_bytes):
+        if offsets[until] - offsets[pins[count].segment] >= max(cost, min_bytes):
             count, cost = number, 0.0
     return count
 

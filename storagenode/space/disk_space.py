@@ -18,7 +18,7 @@ from trizone.cluster.runtime.ballast import PIECES, Ballast, node_ballast_bytes
 from trizone.cluster.runtime.clock import Clock, may_delete_by_age
 from trizone.cluster.runtime.disk import Disk, Volume
 from trizone.cluster.runtime.executor import BlockingExecutor
-from trizone.cluster.settings import StorageNodeSettings
+from trizone.cluster.settings import FIRST_LOG_SEGMENT_BYTES, StorageNodeSettings
 from trizone.storagenode.core.store_errors import is_out_of_space
 from trizone.storagenode.storage.store import Stores
 
@@ -45,7 +45,8 @@ class DiskSpace:
         self.treat_as_full = False  # by an injected fault
         self.log_bound = settings.log_bytes_max
         """The log's size above which growing writes are refused. The log's trimmer adapts it to the data."""
-        self.ballast = Ballast(disk, settings.data, node_ballast_bytes(settings.log_segment_bytes))
+        first_size = node_ballast_bytes(settings.log_segment_bytes, FIRST_LOG_SEGMENT_BYTES)
+        self.ballast = Ballast(disk, settings.data, first_size)
         self.is_lending = False
         """Whether the free space is the ballast's, so that writes which can wait must not take it."""
         self.store_turn = asyncio.Lock()
@@ -162,14 +163,18 @@ class DiskSpace:
         async with self._loan:
             write()
 
-    async def run(self, executor: BlockingExecutor) -> None:
-        """Empty the trash and refill the ballast until cancelled."""
+    async def run(self, executor: BlockingExecutor, segment_bytes: Callable[[], int]) -> None:
+        """Empty the trash and refill the ballast until cancelled. It grows with the log's segments."""
         await executor.run(self.ballast.fill)
         while True:
             if self.trash_bytes:
                 await executor.run(partial(self.empty_trash, short=self.short))
-            missing = self.ballast.size - self.ballast.held
-            if missing > 0 and not self.short and self.free - missing >= self._settings.disk_reserve_bytes:
+            size = max(self.ballast.size, node_ballast_bytes(self._settings.log_segment_bytes, segment_bytes()))
+            missing = size - self.ballast.held
+            if missing <= 0:  # an earlier start may have filled it
+                self.ballast.size = size
+            elif not self.short and self.free - missing >= self._settings.disk_reserve_bytes:
+                self.ballast.size = size
                 await executor.run(self.ballast.fill)
             await asyncio.sleep(RECLAIM_SECONDS)
 

@@ -168,7 +168,7 @@ class Scrub:
         settings, log = self._settings, self._log
         applied = [hosted.partition.applied for hosted in self._replicas]
         work = sum(state.size + state.items * ROW_BYTES for state in applied)
-        work += (log.current_segment - log.oldest_segment) * settings.log_segment_bytes
+        work += log.segment_offsets()[log.current_segment]
         return rate(work, self._interval, settings.scrub_bytes_per_second)
 
     async def check(self, hosted: HostedReplica) -> None:

@@ -46,6 +46,7 @@ Address = Annotated[str, Meta(pattern=HOST_PORT)]
 LogFormat = Literal["console", "json"]
 JOIN_TOKEN_CHARACTERS_MIN = 16
 LOG_BLOCK_BYTES = 4096
+FIRST_LOG_SEGMENT_BYTES = 4 << 20
 LOG_SEGMENT_BYTES_MIN = 1 << 20
 DEFAULT_LARGE_STORE_BYTES = 32 << 20
 DEFAULT_LOG_BYTES_MAX = 8 << 30
@@ -160,7 +161,7 @@ class StorageNodeSettings(Settings, frozen=True, kw_only=True, forbid_unknown_fi
     report_interval: Seconds = 1.0
     """Time between reports to auto-admin."""
     log_segment_bytes: Bytes = 64 << 20
-    """The size of each preallocated log file."""
+    """The largest size of a preallocated log file. They begin at 4 MiB, and [grow](disks.md#reserves) with the log."""
     log_bytes_max: Bytes = DEFAULT_LOG_BYTES_MAX
     """The log's size limit, above which growing writes are refused. The default [grows with the
     data](disks.md#disk-use); any other value is fixed."""

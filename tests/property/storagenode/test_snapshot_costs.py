@@ -14,12 +14,12 @@ def test_snapshots_cost_no_more_than_the_log_and_the_log_stays_within_the_data(p
     random = Random(seed)
     costs = [random.choice((0.01, 0.5, 8)) * random.random() for _ in range(partitions)]
     rates = [random.random() ** 6 for _ in costs]
-    pinned, written = {}, 0.0
+    pinned, written, offsets = {}, 0.0, {segment: segment for segment in range(600)}
     for current in range(1, 600):
         for each in random.choices(range(partitions), rates, k=10):
             pinned.setdefault(each, current)
         ordered = sorted((Pin(segment, costs[each]), each) for each, segment in pinned.items())
-        for pin, each in ordered[: worth_releasing([pin for pin, _ in ordered], current, 1, 1)]:
+        for pin, each in ordered[: worth_releasing([pin for pin, _ in ordered], current, offsets, 1)]:
             written += pin.cost
             del pinned[each]
         assert written <= current
@@ -41,7 +41,13 @@ def test_snapshots_cost_no_more_than_the_log_and_the_log_stays_within_the_data(p
     ],
 )
 def test_a_snapshot_must_free_more_than_it_costs(pins, end, count):
-    assert worth_releasing([Pin(*pin) for pin in pins], end, 10, 15) == count
+    offsets = {segment: 10 * segment for segment in range(10)}
+    assert worth_releasing([Pin(*pin) for pin in pins], end, offsets, 15) == count
+
+
+def test_segments_count_with_their_own_sizes():
+    offsets = {1: 0, 2: 4, 3: 8, 4: 72}
+    assert [worth_releasing([Pin(1, 5)], end, offsets, 15) for end in (3, 4)] == [0, 1]
 
 
 def test_the_bound_follows_the_data_within_the_disk_and_falls_no_faster_than_the_log():

@@ -18,9 +18,9 @@ ADMIN_BALLAST_BYTES = 8 << 20
 NODE_BALLAST_BYTES_MAX: Final = 16 << 20
 
 
-def node_ballast_bytes(log_segment_bytes: int) -> int:
-    """The size of a storage node's ballast."""
-    return min(NODE_BALLAST_BYTES_MAX, log_segment_bytes // 4)
+def node_ballast_bytes(segment_bytes_max: int, segment_bytes: int) -> int:
+    """The size of a storage node's ballast, from the largest and the present size of its log's segments."""
+    return min(NODE_BALLAST_BYTES_MAX, segment_bytes_max // 4, 2 * segment_bytes)
 
 
 class Ballast:

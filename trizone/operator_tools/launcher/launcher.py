@@ -60,7 +60,7 @@ from trizone.operator_tools.launcher.supervisor import Child, Command, on_signal
 from trizone.operator_tools.launcher.tls import make_certificates, with_certificates
 from trizone.toolkit.client.operator_access import FOLDER
 from trizone.toolkit.local import ports
-from trizone.toolkit.local.data_directory import ClusterFile, DataDirectory, ProcessRecord, RunFile
+from trizone.toolkit.local.data_directory import ClusterFile, DataDirectory, ProcessRecord, RunFile, hide_from_git
 from trizone.toolkit.local.discovery import announced
 from trizone.toolkit.local.parent import import_path
 from trizone.toolkit.local.temporary import temporary_folder
@@ -114,6 +114,7 @@ def load_or_bootstrap(directory: DataDirectory, options: UpOptions) -> ClusterFi
         cluster.tls = options.tls
         cluster = with_key_file(directory, cluster, options)
         directory.write_cluster(cluster)
+        hide_from_git(directory.path)
         return cluster
     if options.region not in (None, cluster.region):
         raise CommandError(f"The cluster in {directory} is of region {cluster.region}, which cannot be changed.")

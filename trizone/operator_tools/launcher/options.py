@@ -12,7 +12,7 @@ from pathlib import Path
 
 from trizone.cluster.ids import ZONE_LETTERS
 from trizone.cluster.runtime.ballast import ADMIN_BALLAST_BYTES, node_ballast_bytes
-from trizone.cluster.settings import StorageNodeSettings
+from trizone.cluster.settings import FIRST_LOG_SEGMENT_BYTES, StorageNodeSettings
 from trizone.errors import CommandError
 from trizone.operator_tools.launcher.composition import REPLACE_AFTER_S, Leaders, overridden
 from trizone.operator_tools.launcher.console import check_installed
@@ -145,7 +145,8 @@ def _check_plain_cache(options: UpOptions, auth: str) -> None:
 def _check_space(folder: Path, nodes: int, admins: int, settings: StorageNodeSettings) -> None:
     """Raise CommandError unless the folder's disk has room for the first start of these processes."""
     # Ballast is disk space that a process reserves, so that it can still start when the disk is full.
-    per_node = SEGMENTS_AT_START * settings.log_segment_bytes + node_ballast_bytes(settings.log_segment_bytes)
+    segment_bytes = min(settings.log_segment_bytes, FIRST_LOG_SEGMENT_BYTES)
+    per_node = SEGMENTS_AT_START * segment_bytes + node_ballast_bytes(settings.log_segment_bytes, segment_bytes)
     needed = nodes * per_node + admins * ADMIN_BALLAST_BYTES + settings.disk_reserve_bytes + OTHER_FILES_BYTES
     existing = next(path for path in (folder, *folder.parents) if os.path.exists(path))
     free = shutil.disk_usage(existing).free

@@ -28,6 +28,7 @@ from trizone.toolkit.local.data_directory import (
     REGIONS_FILE,
     REGIONS_FORMAT,
     DataDirectory,
+    hide_from_git,
     known_replicators,
     write_json,
 )
@@ -137,6 +138,8 @@ def region_ports(path: Path, names: Sequence[str], endpoint: int) -> dict[str, R
     Endpoints count up from `endpoint`. Known replicators keep their ports. Raises CommandError and OSError.
     """
     path.mkdir(parents=True, exist_ok=True)
+    if not any(path.iterdir()):  # another folder may hold the user's own files
+        hide_from_git(path)
     if (path / "cluster.json").exists():
         raise CommandError(f"The folder {path} holds a cluster of a single region; name another with --data.")
     with (path / "regions.lock").open("ab") as lock:

@@ -100,6 +100,11 @@ def write_json(path: Path, content: Any, *, durable: bool = True) -> None:
     draft.replace(path)
 
 
+def hide_from_git(folder: Path) -> None:
+    """Keep a new folder's data and secrets out of a repository around it. Raises OSError."""
+    (folder / ".gitignore").write_text("*\n")
+
+
 class DataDirectory:
     """A cluster's folder. Nothing is made or changed before `lock` has returned."""
 

@@ -41,6 +41,12 @@ def client(up: Up, data: Path) -> Any:
     return client
 
 
+@pytest.mark.usefixtures("client")
+def test_a_new_cluster_is_small_and_hidden_from_git(data: Path) -> None:
+    assert sum(path.lstat().st_blocks * 512 for path in data.rglob("*")) < 64 << 20
+    assert (data / ".gitignore").read_text() == "*\n"
+
+
 def test_status_shows_every_process(client: Any, data: Path) -> None:
     status = status_of(data)
     assert list(status) == ["endpoint", "processes", "partitions", "auto_admins"]

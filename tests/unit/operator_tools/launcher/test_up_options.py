@@ -14,6 +14,7 @@ from trizone.cluster.runtime.image import MARKER, START_VARIABLE, image_start
 from trizone.errors import CommandError
 from trizone.operator_tools.launcher.greeting import Started, greeting
 from trizone.operator_tools.launcher.options import UpOptions, check_options
+from trizone.operator_tools.launcher.regions import region_ports
 from trizone.toolkit.local.data_directory import ClusterFile, DataDirectory
 
 
@@ -52,11 +53,11 @@ def test_set_refuses_settings_of_a_single_process(tmp_path, name):
 
 
 def test_only_a_first_start_needs_room(tmp_path, monkeypatch):
-    monkeypatch.setattr(shutil, "disk_usage", lambda _: SimpleNamespace(free=520 << 20))
+    monkeypatch.setattr(shutil, "disk_usage", lambda _: SimpleNamespace(free=130 << 20))
     assert not refusal(tmp_path)
-    assert "6 storage nodes needs 944 MiB" in refusal(tmp_path, nodes_per_zone=2)
-    assert "needs 528 MiB" in refusal(tmp_path, auto_admins=3)
-    assert "has 520 MiB free" in refusal(tmp_path / "east", tmp_path / "west")
+    assert "6 storage nodes needs 176 MiB" in refusal(tmp_path, nodes_per_zone=2)
+    assert "needs 144 MiB" in refusal(tmp_path, auto_admins=3)
+    assert "has 130 MiB free" in refusal(tmp_path / "east", tmp_path / "west")
     assert not refusal(tmp_path, nodes_per_zone=2, settings={"log_segment_bytes": "1048576"})
     (tmp_path / "nodes").mkdir()
     assert not refusal(tmp_path, nodes_per_zone=2)
@@ -68,3 +69,11 @@ def test_printed_commands_are_quoted():
     lines = greeting(started, UpOptions(data, detach=True)).splitlines()
     assert [shlex.split(line)[-1] for line in lines if "--data" in line] == [str(data)] * 4
     assert [shlex.split(line)[1] for line in lines if "BUNDLE" in line] == [f"AWS_CA_BUNDLE={data}/certs/ca.pem"]
+
+
+@pytest.mark.parametrize("has_other_files", [False, True])
+def test_the_folder_of_regions_is_hidden_from_git_unless_it_has_other_files(tmp_path, has_other_files):
+    if has_other_files:
+        (tmp_path / "main.py").touch()
+    region_ports(tmp_path, ["us-east-1", "eu-west-1"], 0)
+    assert (tmp_path / ".gitignore").exists() != has_other_files

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import errno
 from functools import partial
 from random import Random
@@ -17,11 +18,12 @@ from tests.support.simulated.stores import MemoryStores
 from tests.support.simulated.virtual_loop import run_virtual
 from tests.support.simulated.virtual_time import in_virtual_time
 from trizone.cluster.runtime.ballast import Ballast
+from trizone.cluster.runtime.executor import InlineExecutor
 from trizone.cluster.runtime.local_disk import LocalDisk
 from trizone.cluster.settings import StorageNodeSettings
 from trizone.storagenode.core.log_errors import LogBroken
 from trizone.storagenode.core.store_errors import StoreFull
-from trizone.storagenode.space.disk_space import DiskSpace
+from trizone.storagenode.space.disk_space import RECLAIM_SECONDS, DiskSpace
 from trizone.storagenode.starting import when_there_is_room
 from trizone.storagenode.storage import stop_files
 from trizone.storagenode.storage.trash import Trash
@@ -219,3 +221,20 @@ async def test_many_leaders_need_one_loan_each_and_none_once_the_ballast_is_used
             hosted.applying.flush()
         await node.run_for(2)
     assert (release.call_count, sum(hosted.out_of_space for hosted in leaders)) == (48, 12)
+
+
+@in_virtual_time
+async def test_the_ballast_grows_with_the_segments_once_there_is_room_and_space_stays_ample():
+    disk, segment_bytes = SimulatedDisk(), 4 << 20
+    disk.make_directory("data")
+    settings = StorageNodeSettings(cluster_id="c", name="n", zone="z", data="data")
+    space = DiskSpace(settings, disk, MemoryStores(), SimulatedClock())
+    running = asyncio.create_task(space.run(InlineExecutor(), lambda: segment_bytes))
+    seen = []
+    for mib, capacity in ((4, None), (8, 70 << 20), (8, None), (4, None)):
+        segment_bytes, disk.capacity = mib << 20, capacity
+        space.measure(log_is_short=False)
+        await asyncio.sleep(2 * RECLAIM_SECONDS)
+        seen.append((space.ballast.size >> 20, space.ballast.held >> 20, space.is_ample()))
+    running.cancel()
+    assert seen == [(8, 8, True), (8, 8, False), (16, 16, True), (16, 16, True)]
