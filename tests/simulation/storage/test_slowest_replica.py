@@ -6,6 +6,7 @@ from unittest.mock import patch
 import pytest
 
 from tests.simulation.harness.replicas import follower, installed, leader, replace_disk, replica
+from tests.simulation.harness.shape import REPLACE_SECONDS
 from tests.simulation.harness.snapshot_cluster import ROOMY, SMALL, SMALL_STORES, TABLE, run
 from tests.support.waiting import until
 from trizone.replication.leadership import Leadership
@@ -32,8 +33,7 @@ async def one_goes_away(world):
     await world.start()
     await world.write(40)
     await world.settle()
-    away = follower(world)
-    (other,) = {member.name for member in world.cluster.nodes} - {away, leader(world)}
+    away, other = (each.name for each in world.cluster.nodes if each.hosted_of(TABLE) and each.name != leader(world))
     await world.node(away).crash()
     return away, other
 
@@ -141,7 +141,29 @@ def test_beyond_half_the_bound_a_silent_node_is_given_up_and_rebuilt():
 
 
 @pytest.mark.rotating
-def test_logs_shrink_once_a_lost_node_is_replaced():
+@pytest.mark.parametrize("is_lost", [False, True])
+def test_with_a_log_replica_the_log_is_kept_until_the_node_returns_or_is_replaced(is_lost):
+    async def story(world):
+        away, other = await one_goes_away(world)
+        assert await until(lambda: replica(world, other).replica.membership.has_log_only, 30)
+        await world.write(200)
+        await asyncio.sleep(20)
+        await hand_over(world, other)
+        assert log_bytes(world, other) > 2 * TRIMMED_BYTES
+        if not is_lost:
+            world.node(away).start()
+        assert await until(
+            lambda: not replica(world, other).replica.membership.has_log_only, 2 * REPLACE_SECONDS, step=1
+        )
+        await logs_shrink(world)
+        assert is_lost or not installed(world, away)
+        await world.check_items()
+
+    run(1, story, zones=(3, 3, 1), **LARGE, **ROOMY)
+
+
+@pytest.mark.rotating
+def test_logs_shrink_once_a_lost_disk_is_replaced():
     async def story(world):
         away, other = await one_goes_away(world)
         await world.write(200)
