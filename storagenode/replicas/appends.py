@@ -13,7 +13,7 @@ from typing import NamedTuple
 from trizone.cluster.net.protobuf import before_bytes, number_field
 from trizone.cluster.wire import replication_pb2
 from trizone.replication.membership import UNKNOWN, Membership
-from trizone.replication.messages import Append
+from trizone.replication.messages import Append, Lacked
 from trizone.storagenode.log.records import frame_entries, parse_entries
 
 _APPENDS = replication_pb2.PeerFrame.APPENDS_FIELD_NUMBER
@@ -45,7 +45,7 @@ def append_to_wire(partition: int, append: Append) -> OutgoingAppend:
         held=append.held,
     )
     if append.lacked:
-        message.lacked, message.lacked_by_live = append.lacked, append.lacked_by_live
+        message.lacked, message.lacked_by_live = append.lacked
     return OutgoingAppend(message, frame_entries(partition, append.entries))
 
 
@@ -75,6 +75,5 @@ def append_from_wire(append: replication_pb2.Append) -> Append:
         append.lowest,
         Membership.decode(append.membership) if append.membership else UNKNOWN,
         append.held,
-        lacked := append.lacked,
-        lacked and append.lacked_by_live,
+        Lacked(append.lacked, append.lacked_by_live) if append.lacked else None,
     )

@@ -98,8 +98,9 @@ def first_needed(
     if keeps_for is None:
         return needed
     if replica.role != "leader":
-        lacked = replica.lacked if keeps_for(_ABSENT_NODE) else replica.lacked_by_live
-        return min(needed, _kept_for(hosted, lacked)) if lacked and hosted.store.is_large else needed
+        if not ((lacked := replica.lacked) and hosted.store.is_large):
+            return needed
+        return min(needed, _kept_for(hosted, lacked.by_any if keeps_for(_ABSENT_NODE) else lacked.by_live))
     for peer in [member.replica for member in replica.membership.members if member.replica != replica.replica]:
         match = replica.match_of(peer)
         if match is not None and peer not in replica.sending.installing_peers and keeps_for(hosted.node_of(peer)):

@@ -37,7 +37,7 @@ def step_append(state: State, message: Append, now: float, effects: EffectsBuild
     if state.leader != message.sender or state.ballot is not None:
         transitions.become_follower(state, message.sender, now, effects)
     state.leader_commit = message.commit
-    state.lacked, state.lacked_by_live = message.lacked, message.lacked_by_live
+    state.lacked = message.lacked
     accepted, match, hint = _accept(state, message, effects)
     if accepted and message.lowest:
         # The leader has every entry that is committed here.

@@ -24,7 +24,7 @@ from trizone.replication.history import History
 from trizone.replication.lease import NEVER, Contact
 from trizone.replication.log import Log
 from trizone.replication.membership import UNKNOWN, Membership
-from trizone.replication.messages import Append, AppendReply, Entry
+from trizone.replication.messages import ALL_LACKED, Append, AppendReply, Entry, Lacked
 from trizone.replication.progress import Progress
 from trizone.replication.quorum import reached_by_majority
 from trizone.replication.timing import Timing
@@ -71,7 +71,8 @@ class Leadership:
         self._lease_until = NEVER
         self._majority_heard_at = NEVER  # when the latest beat that a majority confirmed was sent
         self._held = 0  # the position up to which log replicas may trim
-        self._lacked = self._lacked_by_live = 0  # as in `Append`
+        self._lacked: Lacked | None = None
+        self._lacked_changed_at: int | None = None  # the log's end when it changed, until the next renewal
         self._is_full_replica = not membership.is_log_only(replica)
         self._has_log_only = membership.has_log_only
         self._progress = {
@@ -97,7 +98,7 @@ class Leadership:
         self._has_log_only = membership.has_log_only
         self._lease_until = NEVER
         if self._lacked:  # a new member may lack anything
-            self._lacked = self._lacked_by_live = 1
+            self._lacked = ALL_LACKED
         self._progress = {
             member.replica: self._progress.get(member.replica) or Progress(next=self._log.last_position + 1)
             for member in membership.members
@@ -283,7 +284,6 @@ class Leadership:
             membership,
             self._held,
             self._lacked,
-            self._lacked_by_live,
         )
 
     def record_reply(self, reply: AppendReply) -> bool:
@@ -340,31 +340,26 @@ class Leadership:
     def begin_telling_lacked(self) -> None:
         """Have all further Appends say what the slowest members lack: everything, until `renew_lacked` knows better."""
         if not self._lacked:
-            self._set_lacked(1, 1)
+            self._lacked, self._lacked_changed_at = ALL_LACKED, self._log.last_position
 
-    def renew_lacked(self, now: float) -> list[int]:
-        """Find what the slowest members lack. Return the peers whom no Append has told the previous result."""
+    def renew_lacked(self, now: float) -> tuple[int, ...]:
+        """Find what the slowest members lack. Return the peers to notify, if no entry has carried the last change."""
         if not self._lacked:
-            return []
-        untold = [peer for peer, progress in self._progress.items() if not progress.knows_lacked]
+            return ()
+        untold = self.peers if self._lacked_changed_at == self._log.last_position else ()
         for peer in untold:
             self._progress[peer].needs_append = True
         timeout_s = LIVE_PEER_TIMEOUT_S * self._timing.scale
-        lacked = lacked_by_live = self._log.last_position + 1
+        by_any = by_live = self._log.last_position + 1
         for peer, progress in self._progress.items():
             # One that awaits a snapshot needs only what follows it, and this log keeps that.
             first = max(progress.match + 1, self._log.first_position if progress.state == "installing" else 0)
-            lacked = min(lacked, first)
+            by_any = min(by_any, first)
             if now - max(self._confirmed_at(peer), self.elected_at) < timeout_s:
-                lacked_by_live = min(lacked_by_live, first)
-        self._set_lacked(lacked, lacked_by_live)
+                by_live = min(by_live, first)
+        before, self._lacked = self._lacked, Lacked(by_any, by_live)
+        self._lacked_changed_at = None if untold or before == self._lacked else self._log.last_position
         return untold
-
-    def _set_lacked(self, lacked: int, lacked_by_live: int) -> None:
-        if (lacked, lacked_by_live) != (self._lacked, self._lacked_by_live):
-            self._lacked, self._lacked_by_live = lacked, lacked_by_live
-            for progress in self._progress.values():
-                progress.knows_lacked = False
 
     @property
     def installing(self) -> tuple[int, ...]:

@@ -7,7 +7,7 @@ incarnations; it never reaches a replica if those do not fit.
 from __future__ import annotations
 
 from dataclasses import dataclass
-from typing import TypeAlias
+from typing import NamedTuple, TypeAlias
 
 import msgspec
 
@@ -60,13 +60,22 @@ class VoteReply:
     """The vote counts only in a unanimous election (`election.Doubt`)."""
 
 
+class Lacked(NamedTuple):
+    """The first position that any member, and any live one, is not known to have."""
+
+    by_any: int
+    by_live: int
+
+
+ALL_LACKED = Lacked(1, 1)
+
+
 class Append(msgspec.Struct, frozen=True):
     """Raft's AppendEntries: the entries after (`previous_position`, `previous_epoch`), and the commit position.
 
     `lowest`: the leader's log holds no earlier entries. A peer that rejects such an Append needs a snapshot that covers
     `previous_position`, where `membership` was in force. `held`: every live full replica has the log up to there, so a
-    log replica, which has no state, may trim it. `lacked`, `lacked_by_live`: the first position that any member, and
-    any live one, is not known to have, or 0 if the leader does not tell. They only advise followers what to keep.
+    log replica, which has no state, may trim it. `lacked`, if the leader tells it, advises followers what to keep.
     """
 
     sender: int
@@ -79,8 +88,7 @@ class Append(msgspec.Struct, frozen=True):
     lowest: bool = False
     membership: Membership = UNKNOWN
     held: int = 0
-    lacked: int = 0
-    lacked_by_live: int = 0
+    lacked: Lacked | None = None
 
 
 class AppendReply(msgspec.Struct, frozen=True):

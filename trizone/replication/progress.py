@@ -38,8 +38,6 @@ class Progress:
     """
     needs_append: bool = False
     """Whether to send an Append soon, even without entries, so that the peer learns how far it may trim."""
-    knows_lacked: bool = True
-    """Whether an Append was sent since `Append.lacked` last changed."""
 
     def is_paused(self) -> bool:
         """Return whether sending must wait for a probe's reply, a log read or a snapshot installation."""
@@ -48,7 +46,7 @@ class Progress:
 
     def record_sent(self, last: int) -> None:
         """Record that an Append was sent. `last` is its last entry's position or, if empty, its previous position."""
-        self.is_awaiting_reply = self.knows_lacked = True
+        self.is_awaiting_reply = True
         self.needs_append = False
         self.next = last + 1
 

@@ -16,6 +16,7 @@ from trizone.replication.leadership import Leadership
 from trizone.replication.lease import NEVER, Contact, NoContact
 from trizone.replication.log import Log, LogSummary
 from trizone.replication.membership import Membership
+from trizone.replication.messages import ALL_LACKED, Lacked
 from trizone.replication.missing import SnapshotNeed
 from trizone.replication.timing import Timing
 
@@ -94,7 +95,7 @@ class State:
         """The commit position in the leader's latest append, even if that append was rejected."""
         self.held_by_peers = 0
         """On a log replica, the position up to which enough full replicas have the log, as the leader has said."""
-        self.lacked = self.lacked_by_live = 1
+        self.lacked: Lacked | None = ALL_LACKED
         """As in the latest `Append`. From its start or its own election until the next one, anything may be lacked."""
         self.doubt = Doubt(doubt_seconds)
         self.is_contradicted = False

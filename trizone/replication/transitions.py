@@ -16,7 +16,7 @@ from trizone.replication.changes import leave_joint
 from trizone.replication.effects import Covered, Effects, EffectsBuilder, HardState
 from trizone.replication.leadership import Leadership
 from trizone.replication.membership import Membership
-from trizone.replication.messages import MEMBERSHIP, Entry
+from trizone.replication.messages import ALL_LACKED, MEMBERSHIP, Entry
 from trizone.replication.state import Role, State
 
 
@@ -47,7 +47,7 @@ def set_role(state: State, role: Role, epoch: int, leader: int, now: float, effe
         # Only committed entries are certain to be in the new leader's log.
         state.matched = state.known_commit = state.commit
     if role == "leader":
-        state.lacked = state.lacked_by_live = 1  # what its predecessor has told will be stale when it steps down
+        state.lacked = ALL_LACKED  # what its predecessor has told will be stale when it steps down
     if (role, epoch, leader) != (state.role, state.epoch, state.leader):
         effects.role_changed = True
         state.role, state.epoch, state.leader = role, epoch, leader

@@ -204,6 +204,8 @@ def test_an_idle_partition_is_trimmed_everywhere_and_then_sends_nothing():
         with patch.object(Leadership, "_append", autospec=True, side_effect=Leadership._append) as sent:
             await asyncio.sleep(30)
         assert not sent.called
-        assert replica(world, follower(world)).replica.lacked > replica(world, leader(world)).replica.last_position
+        assert (
+            replica(world, follower(world)).replica.lacked.by_any > replica(world, leader(world)).replica.last_position
+        )
 
     run(1, story, **LARGE)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from tests.unit.replication.leaders import acknowledge, entries, leading, member
 from trizone.replication.changes import AddLearner
 from trizone.replication.membership import Member
-from trizone.replication.messages import Append
+from trizone.replication.messages import Append, Lacked
 
 
 def telling():
@@ -19,7 +19,7 @@ def told(node, now):
     """Let one interval pass, and return what replica 2 is sent."""
     node.perform(node.replica.sending.tell_lacked(now))
     append = node.replica.sending.append_for(2, 1000)
-    return append and (append.lacked, append.lacked_by_live)
+    return append and append.lacked
 
 
 def write(node, *peers):
@@ -42,7 +42,7 @@ def test_writes_carry_the_position_and_an_idle_partition_sends_it_once():
     node = telling()
     for _ in range(3):
         before = node.replica.last_position
-        assert write(node, 2, 3).lacked in (1, before + 1)
+        assert write(node, 2, 3).lacked.by_any in (1, before + 1)
         assert told(node, 1.0) is None
     end = node.replica.last_position + 1
     assert [told(node, 1.0) for _ in range(3)] == [(end, end), None, None]
@@ -52,16 +52,16 @@ def test_a_learner_lacks_everything_from_the_entry_that_adds_it():
     node = telling()
     write(node, 2, 3)
     told(node, 1.0)
-    assert write(node, 2, 3).lacked > 1
+    assert write(node, 2, 3).lacked.by_any > 1
     node.perform(node.replica.reconfiguration.change(AddLearner(Member(4, 104)), 1.0))
-    assert node.replica.sending.append_for(2, 1000).lacked == 1
+    assert node.replica.sending.append_for(2, 1000).lacked == (1, 1)
 
 
 def test_a_leader_that_does_not_tell_releases_its_follower():
-    assert write(leading()).lacked == 0
+    assert write(leading()).lacked is None
     node = member()
-    assert (node.replica.lacked, node.replica.lacked_by_live) == (1, 1)
-    node.perform(node.replica.step(Append(2, 1, 1, 0, 0, entries(1, 3), 3, lacked=2, lacked_by_live=3), 0.0))
-    assert (node.replica.lacked, node.replica.lacked_by_live) == (2, 3)
+    assert node.replica.lacked == (1, 1)
+    node.perform(node.replica.step(Append(2, 1, 1, 0, 0, entries(1, 3), 3, lacked=Lacked(2, 3)), 0.0))
+    assert node.replica.lacked == (2, 3)
     node.perform(node.replica.step(Append(3, 1, 2, 3, 1, (), 3), 0.0))
-    assert (node.replica.lacked, node.replica.lacked_by_live) == (0, 0)
+    assert node.replica.lacked is None
