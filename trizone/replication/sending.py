@@ -94,7 +94,7 @@ class Sending:
             self._state.leading.begin_telling_lacked()
 
     def tell_lacked(self, now: float) -> Effects:
-        """Renew `Append.lacked`, and send it to the peers if the last call has changed it, and no entry has followed."""
+        """Renew `Append.lacked`. Send it to the peers if the last call has changed it and no entry has followed."""
         state = self._state
         effects = EffectsBuilder()
         if state.leading is not None:
