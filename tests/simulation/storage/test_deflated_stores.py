@@ -84,7 +84,7 @@ def test_an_older_store_is_compacted_once_and_a_rebuild_keeps_its_rows_deflated(
         await made.write(1, keys=100)
         await asyncio.sleep(3 * AT_REST_S)
         assert [member.node.snapshots.copier.compacted for member in made.cluster.nodes] == [1, 1, 1]
-        assert replica(made, "node-a").store.space().file + newest(made, "node-a").manifest.size < before / 3
+        assert replica(made, "node-a").store.space().file < before / 4
         configure(made.node("node-b"), compress_large_stores=False)
         await replace_disk(made, "node-b")
         assert installed(made, "node-b")

@@ -33,6 +33,7 @@ from trizone.storagenode.node import Seams, StorageNode
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.replicas.orders import InitialState, founders
+from trizone.storagenode.storage.custody import Custody
 from trizone.storagenode.storage.snapshot_folder import SnapshotFolder
 from trizone.storagenode.storage.store import Store
 
@@ -90,8 +91,8 @@ class LoneNode(StorageNode):
             self.peers.know(NodePlace(other, f"n{other}", "r", f"z{other}", f"n{other}:1"))
             self.peers.meet(other)
 
-    def _build_replication(self, folder: SnapshotFolder) -> NodeParts:
-        self.parts = super()._build_replication(folder)
+    def _build_replication(self, folder: SnapshotFolder, custody: Custody) -> NodeParts:
+        self.parts = super()._build_replication(folder, custody)
         return self.parts
 
     def leader(

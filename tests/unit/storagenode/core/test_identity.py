@@ -109,4 +109,4 @@ def test_each_mark_keeps_the_other(steps: tuple[str, str]) -> None:
         getattr(DowngradeGuard(disk, "node", start_identity(disk, "node", "c1", SeededRandom(1), lambda: None)), step)()
     assert start_identity(disk, "node", "c1", SeededRandom(2), lambda: None).cluster_id == "c1"
     content = read_file(disk, f"node/{FILE_NAME}") or b""
-    assert (b"(encrypted:" in content, b"(compressed:" in content) == (True, True)
+    assert (b"(encrypted:" in content, b"(upgraded:" in content) == (True, True)
