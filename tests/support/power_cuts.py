@@ -4,7 +4,9 @@ The disk keeps an image of each file at its last sync, and of each folder's name
 of the versions since then, and each file one of its lengths, or a shorter one.
 """
 
+import os
 import shutil
+from contextlib import nullcontext
 from dataclasses import dataclass, field
 from pathlib import Path
 
@@ -13,6 +15,7 @@ from trizone.cluster.runtime.local_disk import LocalDisk
 from trizone.cluster.system.files import _SMALL_BYTES
 
 SECTOR = 512
+PAGE = 8 * SECTOR
 VERSIONS_MAX = 8
 
 
@@ -21,6 +24,23 @@ class Inode:
     durable: bytes = b""
     later: list = field(default_factory=list)
     is_damaged: bool = False
+    dropped: dict = field(default_factory=dict)
+    """The cached pages that a failed sync has marked clean, by offset. Only a new write sends one to the disk."""
+
+    def sync(self, content):
+        image = bytearray(content) if self.dropped else content
+        self.dropped = {at: page for at, page in self.dropped.items() if content[at : at + PAGE] == page}
+        for at, page in self.dropped.items():
+            image[at : at + len(page)] = self.durable[at : at + len(page)].ljust(len(page), b"\0")
+        self.durable, self.later = bytes(image), []
+
+    def evict(self, path):
+        """The dropped pages leave the cache, so that reads see the disk."""
+        dropped, self.dropped = self.dropped, {}
+        with path.open("r+b", buffering=0) if dropped else nullcontext() as file:
+            for at, page in dropped.items():
+                if os.pread(file.fileno(), PAGE, at) == page:
+                    os.pwrite(file.fileno(), self.durable[at : at + len(page)].ljust(len(page), b"\0"), at)
 
     def observe(self, path):
         self.later = [*self.later[-VERSIONS_MAX:], path.read_bytes()]
@@ -32,7 +52,7 @@ class Inode:
         size = len(random.choice(versions))
         if size > len(self.durable) and random.random() < 0.3:
             size = random.randint(len(self.durable), size)
-        unit, image = random.choice((SECTOR, 8 * SECTOR)), bytearray()
+        unit, image = random.choice((SECTOR, PAGE)), bytearray()
         for offset in range(0, size, unit):
             image += (random.choice(versions)[offset : offset + unit] or self.durable[offset : offset + unit]).ljust(
                 unit, b"\0"
@@ -49,6 +69,7 @@ class WatchedFile:
 
     def write_at(self, offset, data):
         self._disk.before("write", self._path)
+        self._inode.evict(self._path)
         self._file.write_at(offset, data)
         self._disk.changed(self._path)
 
@@ -56,6 +77,9 @@ class WatchedFile:
         self._disk.before("truncate", self._path)
         self._file.truncate(length)
         self._disk.changed(self._path)
+
+    def uncache(self, _start, _end):
+        self._inode.evict(self._path)
 
     def write_back(self, _start, _end):
         """Nothing becomes durable."""
@@ -69,7 +93,7 @@ class WatchedFile:
     def sync(self):
         note_disk_wait("sync", self._path)
         self._disk.before("sync", self._path)
-        self._inode.durable, self._inode.later = self._file.read_at(0, self._file.size()), []
+        self._inode.sync(self._file.read_at(0, self._file.size()))
         self._disk.changed(self._path)
 
 
@@ -94,8 +118,13 @@ class PowerCutDisk(LocalDisk):
 
     def note_synced(self, path):
         """LMDB has synced this file through its own descriptor."""
-        inode = self.inode(path)
-        inode.durable, inode.later = Path(path).read_bytes(), []
+        self.inode(path).sync(Path(path).read_bytes())
+
+    def drop_dirty_pages(self, path):
+        """A sync of this file fails as on Linux: its unsynced pages stay readable, but no later sync writes them."""
+        inode, content = self.inode(path), Path(path).read_bytes()
+        pages = {at: content[at : at + PAGE] for at in range(0, len(content), PAGE)}
+        inode.dropped = {at: page for at, page in pages.items() if page != inode.durable[at : at + PAGE]}
 
     def note_damage(self, path):
         """A test has damaged this file."""
@@ -158,6 +187,23 @@ class PowerCutDisk(LocalDisk):
         self._durable_names.pop(Path(folder), None)
         self._durable_names.get(self._stores, {}).pop(Path(folder).name, None)
         self._inodes = {path: inode for path, inode in self._inodes.items() if path.parent != Path(folder)}
+
+    def drop_unsynced(self, *, keeps_names):
+        """Decide the next `cut_power`: no unsynced sector survives it, and either all changes of names or none."""
+        for folder in sorted(self._stores.glob("*")):
+            if keeps_names:
+                self._note_names(folder)
+            elif folder.name not in self._durable_names.get(self._stores, ()):
+                self.remove_tree(folder)
+                continue
+            for path in list(folder.iterdir()):
+                self._inodes.pop(path, None)
+                path.unlink()
+            for name, inode in self._durable_names.get(folder, {}).items():
+                self._inodes[folder / name], inode.later, inode.dropped = inode, [], {}
+                (folder / name).write_bytes(inode.durable)
+        if self._stores.exists():
+            self._note_names(self._stores)
 
     def cut_power(self, random):
         """All stores are closed. Afterwards, everything is durable."""

@@ -1,10 +1,11 @@
 """Checks after each operation on a node's disks that they alone could rebuild all its replicas after a power cut.
 
 A replica needs a *base*: a durable state after which its durable log has every entry. That is the empty state, a
-snapshot, or its store's checkpoint. A split's child may also use its parent's base while that has the child's rows.
+snapshot, or a checkpoint whose record says that it is relied on. A split's child may also use its parent's base while
+that has the child's rows.
 
-A replica *owes* a base from the moment that it has one which is meant to last. So one that awaits its first copy owes
-none. Damage that a test has injected cancels the debt, until the damaged file is gone and a lasting base is there.
+A replica *owes* a base from the moment that it has one, so one that awaits its first copy owes none. Damage that a test
+has injected cancels the debt, until the damaged file is gone and the replica has a base again.
 """
 
 from __future__ import annotations
@@ -64,9 +65,11 @@ class Durability:
         self._replicas: dict[int, _Replica] = {}
         self._snapshots: dict[str, DurableSnapshot] = {}
         self._damaged_snapshots: list[str] = []
+        self.after_step: Callable[[], None] = lambda: None
+        """Called after each operation, once it is judged."""
         # A copy of a disk shares a function, but would copy a bound method with all that it reaches.
-        disk.changed = lambda path: self._file_changed(path)
-        store_disk.changed = lambda path: self._store_changed(path)
+        disk.changed = lambda path: (self._file_changed(path), self.after_step())
+        store_disk.changed = lambda path: (self._store_changed(path), self.after_step())
         store_disk.lost = lambda path: self._store_changed(path, is_lost=True)
         self._file_changed("")
 
@@ -177,9 +180,9 @@ class Durability:
         if replica.continues(0) or snapshots:
             self._leave_checkpoints(replica, [])
             is_own = any(each.taken_by == replica.log.replica for each in snapshots)
-            return is_own or (is_just_recorded if snapshots else not replica.log.snapshot_position)
+            return replica.continues(0) or is_own or is_just_recorded
         self._leave_checkpoints(replica, self._read_checkpoints(replica))
-        return all(each.is_relied_on for each in replica.checkpoints)
+        return True
 
     def _covers_children(self, parent: _Replica) -> bool:
         if not self._is_here(parent) or self._is_damaged(parent):
@@ -187,7 +190,7 @@ class Durability:
         if parent.continues(0) or not all(each.is_released for each in self._snapshots_of(parent)):
             return True
         with suppress(NoBaseError):
-            if all(each.is_relied_on and not each.is_released for each in self._read_checkpoints(parent)):
+            if not any(each.is_released for each in self._read_checkpoints(parent)):
                 return True
         return parent.parent is not None and self._covers_children(parent.parent)
 
@@ -216,6 +219,8 @@ class Durability:
         records = dict.fromkeys((synced, present))
         found = [known.get(each) or DurableCheckpoint.read(disk, replica.data, each) for each in records]
         for each in found:
+            if not each.is_relied_on:
+                raise NoBaseError("its checkpoint is optional, so a crash loop would discard it")
             if not replica.continues(each.position):
                 raise NoBaseError(f"its checkpoint is at position {each.position}")
         return found

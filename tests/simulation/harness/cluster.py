@@ -189,7 +189,7 @@ class NodeMember(Member):
         )
 
     def _begin(self, process: Process, transport: SimulatedTransport) -> None:
-        self._watch_disks()
+        self.watch_disks()
         self.executors = [
             SimulatedExecutor(Random(self._random.getrandbits(62)), slowness=slowness)
             for slowness in (self.log_slowness, self.store_slowness)
@@ -212,7 +212,7 @@ class NodeMember(Member):
         self.node = StorageNode(self._settings, seams)
         process.start(self._live(self.node))
 
-    def _watch_disks(self) -> None:
+    def watch_disks(self) -> None:
         """Check that the disks alone can rebuild all replicas. Other disks, or a damaged log, begin a new check."""
         if self.store_disk is None or self._settings.ephemeral:
             return

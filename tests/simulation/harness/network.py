@@ -512,7 +512,7 @@ class SimulatedTransport:
         ends = list(self._ends)
         for server in self._servers:
             ends += server.die(power_lost=power_lost)
-        self._dark = ends if power_lost else []
+        self._dark += ends if power_lost else []
         self._ends.clear()
         self._servers.clear()
 

@@ -152,7 +152,7 @@ class SimulatedDisk:
     def __init__(self, *, capacity: int | None = None) -> None:
         self.capacity = capacity
         self.fault: Fault | None = None
-        self.changed: Callable[[str], None] = lambda _path: None
+        self.changed: Callable[[str], object] = lambda _path: None
         """Called after each operation that changes what a power cut could leave of a path; "" stands for all."""
         self.generation = 0
         self.syncs = 0
@@ -270,6 +270,14 @@ class SimulatedDisk:
             inode.truncated = False
             inode.data = bytearray(inode.durable)
         self.changed("")
+
+    def drop_unsynced(self, *, keeps_names: bool) -> None:
+        """Decide the next `crash`: no unsynced sector survives it, and either all changes of names or none."""
+        for change in self._unsynced_names if keeps_names else ():
+            change.apply(self._durable_names)
+        self._unsynced_names.clear()
+        for inode in filter(None, self._durable_names.values()):
+            inode.unsynced.clear()
 
     def flip_bit(self, path: str, offset: int, bit: int = 0) -> None:
         """Let the platter decay."""

@@ -1,0 +1,188 @@
+"""One mutant for each place that could cost a large store its only copy. Each names the story that must find it."""
+
+from __future__ import annotations
+
+from contextlib import nullcontext
+from typing import Final
+
+from tests.simulation.custody.driver import tell
+from tests.simulation.custody.stories import STORIES
+from tests.support.mutants.patches import edited, replaced, wrapped
+from tests.support.mutants.registry import Mutants
+from trizone.storagenode.replicas import full_stores
+from trizone.storagenode.replicas.hosted import HostedReplica
+from trizone.storagenode.replicas.replacing.replacer import Replacer
+from trizone.storagenode.snapshots.bases import CheckpointBases
+from trizone.storagenode.snapshots.copier import SnapshotCopier
+from trizone.storagenode.splits.release import Release
+from trizone.storagenode.storage.checkpoints.keeping import Checkpoints
+from trizone.storagenode.storage.custody import Custody
+from trizone.storagenode.upkeep.checkpointing import Checkpointing
+from trizone.storagenode.upkeep.reopening import Reopening
+from trizone.storagenode.upkeep.unsafe_recovery import StoppedNode
+
+LOST: Final = "a power cut would lose partition"
+NO_CHECKPOINT: Final = f"{LOST} .* no durable checkpoint"
+WRONG_PAGES: Final = f"{LOST} .*(not synced, or overwritten|not whole|lacks the checkpoint)"
+
+
+def _told(_seed: int, story: str) -> None:
+    tell(STORIES[story])
+
+
+MUTANTS = Mutants(_told, controlled=True)
+add = MUTANTS.add
+
+
+def _revoke(checkpoints: Checkpoints) -> None:
+    checkpoints.is_relied_on = False
+    checkpoints.revoke()
+
+
+async def _revoke_for_room(_hosted, checkpoints, executor) -> None:
+    await executor.run(lambda: _revoke(checkpoints))
+
+
+def _revoke_for_hold(self, hosted, checkpoints) -> None:
+    self._parts.tasks.essential(_revoke_for_room(hosted, checkpoints, self._parts.executor))
+
+
+def _revoking_first(function):
+    def revoking(hosted, *arguments, **keywords):
+        if hosted.store.checkpoints is not None:
+            _revoke(hosted.store.checkpoints)
+        return function(hosted, *arguments, **keywords)
+
+    return revoking
+
+
+_NO_OTHER_BASE_NEEDED = replaced(Custody, "has_other_base", lambda *_: True)
+_NO_COVER = replaced(SnapshotCopier, "covering", lambda *_: nullcontext())
+
+add(
+    "the log is released beyond the checkpoint",
+    "entering reliance",
+    LOST,
+    edited(Custody, "release_log", "= checkpoints.base_position", "= held.replica.applied"),
+    replaced(Custody, "trimmable", lambda self, held: self._log.snapshot_position(held.partition_id)),
+    replaced(CheckpointBases, "_advance", lambda self, hosted, *_: self._custody.release_log(hosted)),
+)
+add(
+    "the snapshot goes before the checkpoint is durable",
+    "entering reliance",
+    LOST,
+    edited(Custody, "snapshot_removal", "newest.position <= checkpoints.base_position", "True"),
+)
+add(
+    "a held upgrade deletes snapshots",
+    "held upgrade",
+    "has lost its snapshots",
+    replaced(CheckpointBases, "_is_enabled", lambda _: True),
+)
+add(
+    "a start forgets that the log relies on the checkpoint",
+    "kill",
+    LOST,
+    edited(Checkpoints, "resume", "kind_of(found) is RecordKind.RELIED_ON", "False"),
+)
+add(
+    "a crash loop discards the stores",
+    "crash loop",
+    NO_CHECKPOINT,
+    edited(Custody, "review", "if self.is_kept(ids):", "if self.is_kept(ids) and stop is not LastStop.KEEPS_CRASHING:"),
+)
+add(
+    "a failed sync discards the store",
+    "failed sync",
+    NO_CHECKPOINT,
+    replaced(Custody, "survives_failed_sync", lambda *_: False),
+    edited(Custody, "discard_unsynced", "if self.is_kept(ids):", "if False:"),
+)
+add(
+    "a sync counts after one has failed",
+    "failed sync",
+    WRONG_PAGES,
+    replaced(Checkpoints, "sync_failed", lambda *_: None),
+    edited(Checkpointing, "_await", "await hosted.sync_failed(error, self._parts.executor)", "pass"),
+)
+add(
+    "a start after a kill trusts the page cache",
+    "failed sync and kill",
+    WRONG_PAGES,
+    edited(Custody, "review", "if not self.roll_back(ids):", "if not (stop.trusted or self.roll_back(ids)):"),
+)
+add(
+    "a write does not notice that the pin is gone",
+    "zeroed table of readers",
+    WRONG_PAGES,
+    replaced(Checkpoints, "require_pin", lambda *_: None),
+)
+_STAND_ASIDE = "await self._parts.executor.run(old.close)"
+_DISCARD = "; self._parts.stores.discard(hosted.partition_id, hosted.replica.replica)"
+_DISCARDS_SUSPECT = edited(Reopening, "_stand_aside", _STAND_ASIDE, _STAND_ASIDE + _DISCARD)
+add("a damaged lock file discards the store", "zeroed lock file", NO_CHECKPOINT, _DISCARDS_SUSPECT)
+add("a suspicion discards the store", "suspected damage", NO_CHECKPOINT, _DISCARDS_SUSPECT)
+add("a damaged store goes before its replacement", "real damage", "went before its replacement", _DISCARDS_SUSPECT)
+add("a halt revokes the checkpoint", "halt", NO_CHECKPOINT, wrapped(HostedReplica, "contain", _revoking_first))
+add("a slow disk revokes it", "slow disk", NO_CHECKPOINT, replaced(Checkpointing, "_hold", _revoke_for_hold))
+add("a growing map revokes it", "growing map", NO_CHECKPOINT, replaced(Checkpointing, "_hold", _revoke_for_hold))
+add("a full disk revokes it", "full disk", NO_CHECKPOINT, replaced(full_stores, "_advance", _revoke_for_room))
+add("a full map revokes it", "full map", NO_CHECKPOINT, replaced(full_stores, "_advance", _revoke_for_room))
+add(
+    "a resize leaves the checkpoint without a pin",
+    "growing map",
+    WRONG_PAGES,
+    edited(Checkpoints, "unpinned", "self._pin = self._begin_pin()", "pass"),
+)
+add(
+    "a compaction deletes its snapshot before the swap",
+    "compaction",
+    LOST,
+    edited(
+        Replacer,
+        "_catch_up_and_swap",
+        "if replacement.catch_up is not None:",
+        "self._custody._folder.remove_all(hosted.partition_id, hosted.replica.replica)\n"
+        "        if replacement.catch_up is not None:",
+    ),
+)
+add(
+    "a parent does not wait for its children's bases",
+    "split",
+    LOST,
+    edited(Release, "secure", "for child in children:", "return True\n    for child in children:"),
+)
+add("a parent is released without a snapshot", "split", NO_CHECKPOINT, _NO_OTHER_BASE_NEEDED, _NO_COVER)
+add("a store is encrypted without a snapshot", "encryption", NO_CHECKPOINT, _NO_OTHER_BASE_NEEDED, _NO_COVER)
+_NO_SNAPSHOT_YET = replaced(Custody, "has_current_snapshot", lambda *_: True)
+for _story in ("small by deletes", "small by a split", "small by the threshold"):
+    add(f"a store that is {_story} takes no snapshot", _story, NO_CHECKPOINT, _NO_OTHER_BASE_NEEDED, _NO_SNAPSHOT_YET)
+add(
+    "the old store goes before the log records a peer's copy",
+    "peer's copy",
+    NO_CHECKPOINT,
+    edited(
+        Replacer,
+        "_record_and_swap",
+        "await self._flusher.flushed()",
+        "(old := hosted.store.checkpoints).is_relied_on = False; old.revoke(); await self._flusher.flushed()",
+    ),
+)
+add(
+    "an accepted loss sets the only copy aside",
+    "accepted loss",
+    NO_CHECKPOINT,
+    edited(StoppedNode, "set_aside_newer_states", "ids not in kept and ", ""),
+)
+add(
+    "a log that ends before the checkpoint is left so",
+    "accepted loss of the log's end",
+    "the end of the log is lost",
+    replaced(StoppedNode, "_restart_log", lambda *_: None),
+)
+add(
+    "a forced recovery drops the checkpoint",
+    "forced recovery",
+    NO_CHECKPOINT,
+    edited(StoppedNode, "_committed", "custody.roll_back(ids)", "not stores.forget_checkpoint(*ids)"),
+)
