@@ -14,7 +14,6 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Callable
-from contextlib import closing, suppress
 from functools import partial
 from operator import call
 from typing import Protocol, TypeAlias
@@ -22,10 +21,10 @@ from typing import Protocol, TypeAlias
 from trizone.cluster.runtime.executor import BlockingExecutor
 from trizone.replication.replica import Replica
 from trizone.storagenode.log.node_log import NodeLog
-from trizone.storagenode.storage.checkpoints.record import RecordKind
+from trizone.storagenode.storage.checkpoints.record import CheckpointKind
 from trizone.storagenode.storage.snapshot_folder import SnapshotFolder
 from trizone.storagenode.storage.stop_files import LastStop
-from trizone.storagenode.storage.store import Applied, Store, StoreBroken, StoreError, Stores
+from trizone.storagenode.storage.store import Store, StoreBroken, StoreError, Stores
 
 Ids: TypeAlias = tuple[int, int]
 """The ids of a partition and of its replica on this node."""
@@ -51,7 +50,7 @@ def is_relied_on(store: Store) -> bool:
 def forget_checkpoints(stores: Stores) -> None:
     """Remove the records that a release without checkpoints may have outdated. None of those opens a kept store."""
     for ids in stores.existing():
-        if stores.record_kind(*ids) is not RecordKind.RELIED_ON:
+        if stores.checkpoint_kind(*ids) is not CheckpointKind.RELIED_ON:
             stores.forget_checkpoint(*ids)
 
 
@@ -88,7 +87,7 @@ class Custody:
         """Return whether a snapshot covers all that the log records as covered, or nothing is recorded."""
         return self._snapshot_position(_ids(held)) >= self._log.snapshot_position(held.partition_id)
 
-    def has_other_base(self, ids: Ids) -> bool:
+    def _has_other_base(self, ids: Ids) -> bool:
         """Return whether a snapshot or the whole log could rebuild the store."""
         snapshot, recorded = self._snapshot_position(ids), self._log.snapshot_position(ids[0])
         return snapshot >= recorded or self._log.first_position(ids[0]) <= max(snapshot, 1)
@@ -132,7 +131,7 @@ class Custody:
         """
         if not (is_relied_on(held.store) or held.store.is_stand_in):
             return True
-        if not (is_replaced or self.has_other_base(_ids(held))):
+        if not (is_replaced or self._has_other_base(_ids(held))):
             return False
         if (checkpoints := held.store.checkpoints) is not None:
             checkpoints.is_relied_on, checkpoints.base_position = False, 0
@@ -170,11 +169,11 @@ class Custody:
 
     def is_kept(self, ids: Ids) -> bool:
         """Return whether the store may be the only copy of what the log has trimmed. Raises OSError."""
-        kind = self._stores.record_kind(*ids)
-        return kind is RecordKind.RELIED_ON or (kind is RecordKind.DAMAGED and self._lacks_other_base(ids))
+        kind = self._stores.checkpoint_kind(*ids)
+        return kind is CheckpointKind.RELIED_ON or (kind is CheckpointKind.DAMAGED and self._lacks_other_base(ids))
 
     def _lacks_other_base(self, ids: Ids) -> bool:
-        return self._log.knows(ids[0]) and not self.has_other_base(ids)
+        return self._log.knows(ids[0]) and not self._has_other_base(ids)
 
     def review(self, stop: LastStop, *, checks_pages: bool) -> list[Ids]:
         """At a start, undo all that the last stop may have damaged. Return the kept stores. Raises OSError.
@@ -206,12 +205,6 @@ class Custody:
     def roll_back(self, ids: Ids) -> bool:
         """Return a kept store to its checkpoint, which must precede its opening; False if the record is damaged."""
         return self._stores.roll_back(*ids)
-
-    def kept_state(self, ids: Ids) -> Applied | None:
-        """Return a kept store to its checkpoint, and tell how far that has applied; None if it is damaged."""
-        with suppress(StoreBroken), closing(self.reopen(ids)) as store:
-            return store.applied()
-        return None
 
     def discard_outdated(self, ids: Ids) -> None:
         """Delete a store that the log does not continue, to make room for the restore of a snapshot that it does."""

@@ -17,7 +17,7 @@ from trizone.storagenode.core.store_errors import StoreBroken, is_out_of_space
 from trizone.storagenode.storage.begun_stores import BegunStores
 from trizone.storagenode.storage.checkpoints.pages import DATA_FILE
 from trizone.storagenode.storage.checkpoints.record import (
-    RecordKind,
+    CheckpointKind,
     kind_of,
     read_record,
     remove_record,
@@ -128,14 +128,14 @@ class LmdbStores:
                 raise
             return False
 
-    def record_kind(self, partition: int, replica: int) -> RecordKind:
+    def checkpoint_kind(self, partition: int, replica: int) -> CheckpointKind:
         """What the record of a closed store's checkpoint says."""
         try:
             return kind_of(read_record(self._disk, self._path(partition, replica)))
         except OSError as error:
             if error.errno != errno.EIO:
                 raise
-            return RecordKind.DAMAGED
+            return CheckpointKind.DAMAGED
 
     def forget_checkpoint(self, partition: int, replica: int) -> None:
         """Durably remove the checkpoint of a closed store."""

@@ -16,7 +16,7 @@ from typing import Final, NamedTuple, Protocol
 
 from trizone.storagenode.core.store_errors import ReadInterrupted, StoreBroken, StoreError, StoreFull
 from trizone.storagenode.storage.checkpoints.keeping import Checkpoints
-from trizone.storagenode.storage.checkpoints.record import RecordKind
+from trizone.storagenode.storage.checkpoints.record import CheckpointKind
 from trizone.storagenode.storage.encrypted_rows import ItemPage, ReplicaKeys
 from trizone.storagenode.storage.large_stores import LargeStores
 from trizone.storagenode.storage.paging.lookups import StorePages
@@ -349,7 +349,7 @@ class Stores(Protocol):
         """Return a closed store to its checkpoint; False if it has none. Raises OSError."""
         ...
 
-    def record_kind(self, partition: int, replica: int) -> RecordKind:
+    def checkpoint_kind(self, partition: int, replica: int) -> CheckpointKind:
         """What the record of a closed store's checkpoint says. Raises OSError."""
         ...
 

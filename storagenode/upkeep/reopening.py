@@ -25,7 +25,7 @@ from trizone.storagenode.replicas.replacing.causes import Cause
 from trizone.storagenode.replicas.replacing.replacer import HalfReplaced, Replacement
 from trizone.storagenode.snapshots.walking import RowsDamaged, require_whole
 from trizone.storagenode.storage import layout
-from trizone.storagenode.storage.custody import is_relied_on
+from trizone.storagenode.storage.custody import Custody, Ids, is_relied_on
 from trizone.storagenode.storage.formats import StoreUnknown
 from trizone.storagenode.storage.store import Staged, Store
 
@@ -41,15 +41,19 @@ class _Reopened:
     """Owns a reopened store until the swap, and its stand-in afterwards."""
 
     def __init__(self) -> None:
-        self.store: Store | None = None
+        self._store: Store | None = None
         self.damage: BaseException | None = None
 
+    def open(self, custody: Custody, ids: Ids) -> Store:
+        self._store = custody.reopen(ids)
+        return self._store
+
     def swap(self, into: Store) -> None:
-        assert self.store is not None
-        into.take_over(self.store)
+        assert self._store is not None
+        into.take_over(self._store)
 
     def discard(self) -> None:
-        store, self.store = self.store, None
+        store, self._store = self._store, None
         if store is not None:
             store.close()
 
@@ -112,13 +116,8 @@ class Reopening:
 
     async def _verify(self, hosted: HostedReplica, reopened: _Reopened) -> Staged:
         """Open the store at its checkpoint, and verify its rows."""
-        parts = self._parts
-
-        def reopen() -> Store:
-            reopened.store = parts.custody.reopen((hosted.partition_id, hosted.replica.replica))
-            return reopened.store
-
-        store = await parts.executor.run(reopen)
+        parts, ids = self._parts, (hosted.partition_id, hosted.replica.replica)
+        store = await parts.executor.run(partial(reopened.open, parts.custody, ids))
         if (position := store.applied().position) > hosted.replica.last_position:
             raise LogBroken(
                 f"the log of partition {hosted.partition_id} ends before position {position}, which was applied, so "

@@ -180,7 +180,7 @@ class StoppedNode:
         if kept:
             save_healths(self._disk, self._data, healths)
         for ids in kept:
-            found, state = self._found[ids[0]], custody.kept_state(ids)
+            found, state = self._found[ids[0]], _checkpointed(custody, ids)
             if state is not None and state.position > found.last_position:
                 self._restart_log(found, state)
         self._flush()
@@ -231,6 +231,13 @@ def _applied(stores: Stores, partition: int, replica: int) -> int:
     with suppress(StoreBroken), closing(stores.open(partition, replica)) as store:
         return store.applied().position
     return 0
+
+
+def _checkpointed(custody: Custody, ids: Ids) -> Applied | None:
+    """Return a kept store to its checkpoint, and tell how far that has applied; None if it is damaged."""
+    with suppress(StoreBroken), closing(custody.reopen(ids)) as store:
+        return store.applied()
+    return None
 
 
 def _survivor(found: RecoveredReplica) -> Survivor:

@@ -23,7 +23,7 @@ from trizone.cluster.runtime.disk import Disk, File
 from trizone.storagenode.core.store_errors import StoreBroken, StoreFull, is_out_of_space
 from trizone.storagenode.storage.checkpoints.pages import DATA_FILE, Meta, freed_pages, read_meta
 from trizone.storagenode.storage.checkpoints.record import (
-    RecordKind,
+    CheckpointKind,
     describe,
     kind_of,
     read_record,
@@ -127,12 +127,14 @@ class Checkpoints:
         if not self.newest:  # the record's file was deleted, and this one is new
             self.revoke()
             return
-        self.is_relied_on = is_relied_on or kind_of(found) is RecordKind.RELIED_ON
+        self.is_relied_on = is_relied_on or kind_of(found) is CheckpointKind.RELIED_ON
         if found != (record := self._describe(self._pin)):  # it is not of the newest state, and no other can be pinned
             self._take_now()
             return
-        with _errors():  # that process may have been killed before it synced the record, or the sync may have failed
-            write_record(self._disk, self._folder, record)
+        with _errors():
+            # That process may have been killed before it synced the record, and None only syncs it. A store that is
+            # relied on also outlives a failed sync, after which only a new write reaches the disk.
+            write_record(self._disk, self._folder, record if self.is_relied_on else None)
         self.recorded = self._pin.id()
 
     def opened_at(self, position: int) -> None:

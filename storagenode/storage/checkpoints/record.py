@@ -28,7 +28,7 @@ _OPTIONAL, _RELIED_ON = 1, 2
 _HEADER: Final = struct.Struct("<BQI")
 
 
-class RecordKind(Enum):
+class CheckpointKind(Enum):
     """What a closed store's record says."""
 
     NONE = auto()
@@ -39,13 +39,13 @@ class RecordKind(Enum):
     DAMAGED = auto()
 
 
-def kind_of(record: bytes | None) -> RecordKind:
+def kind_of(record: bytes | None) -> CheckpointKind:
     """Return the kind of a record file's content."""
     if not record:
-        return RecordKind.NONE
+        return CheckpointKind.NONE
     with suppress(StoreBroken, KeyError, IndexError):
-        return {_OPTIONAL: RecordKind.OPTIONAL, _RELIED_ON: RecordKind.RELIED_ON}[layout.unchecked(record)[0]]
-    return RecordKind.DAMAGED
+        return {_OPTIONAL: CheckpointKind.OPTIONAL, _RELIED_ON: CheckpointKind.RELIED_ON}[layout.unchecked(record)[0]]
+    return CheckpointKind.DAMAGED
 
 
 def describe(data: File, meta_page: bytes, *, is_relied_on: bool = False) -> bytes:
@@ -62,13 +62,14 @@ def read_record(disk: Disk, folder: str) -> bytes | None:
     return read_file(disk, f"{folder}/{RECORD_FILE}")
 
 
-def write_record(disk: Disk, folder: str, record: bytes) -> None:
-    """Write and sync this record. After an error the disk may have either."""
+def write_record(disk: Disk, folder: str, record: bytes | None) -> None:
+    """Write and sync this record, or with None only sync the existing one. After an error the disk may have either."""
     with closing(disk.open(f"{folder}/{RECORD_FILE}", create=True)) as file:
         is_new = not file.size()
-        file.write_at(0, record)
-        if file.size() > len(record):
-            file.truncate(len(record))
+        if record is not None:
+            file.write_at(0, record)
+            if file.size() > len(record):
+                file.truncate(len(record))
         file.sync()
     if is_new:
         disk.sync_directory(folder)

@@ -96,7 +96,7 @@ class Machine:
             stack.callback(restoration.discard)
             restoration.decode(copy.read(1 << 30))()
             restoration.open()
-            self.promised = None
+            self.revoke()
             restoration.swap(self.store)
 
     def fill_disk(self):
@@ -215,9 +215,9 @@ def test_a_transaction_that_spills_pages_leaves_the_checkpoint_alone(tmp_path):
 
 
 def _ended_early(begin):
-    def begun(self):
+    def begun(self, position=0):
         self._release()
-        return begin(self)
+        return begin(self, position)
 
     return begun
 
@@ -258,19 +258,14 @@ MUTANTS.add(
     "a resize ends the pin", None, DAMAGED, replaced(Checkpoints, "unpinned", lambda self: nullcontext(self.close()))
 )
 MUTANTS.add("a revocation is not durable", None, DAMAGED, replaced(keeping, "remove_record", _unsynced_removal))
-MUTANTS.add("a record outlives its file", None, DAMAGED, replaced(Checkpoints, "revoke", lambda _: None))
+MUTANTS.add("a record outlives its file", None, DAMAGED, replaced(keeping, "remove_record", lambda *_: None))
 MUTANTS.add("the meta pages stay", None, DAMAGED, replaced(record, "write_metas", lambda *_: None))
 
 
 @MUTANTS.register(None, DAMAGED)
 def the_record_of_a_killed_process_counts_as_durable():
     resume, write = Checkpoints.resume, keeping.write_record
-
-    def write_if_new(disk, folder, content):
-        if record.read_record(disk, folder) != content:
-            write(disk, folder, content)
-
-    unsynced = replaced(keeping, "write_record", write_if_new).checked()
+    unsynced = replaced(keeping, "write_record", lambda *given: given[2] and write(*given)).checked()
 
     def resume_without_sync(self, **named):
         with unsynced:

@@ -83,7 +83,7 @@ add(
     "a start forgets that the log relies on the checkpoint",
     "kill",
     LOST,
-    edited(Checkpoints, "resume", "kind_of(found) is RecordKind.RELIED_ON", "False"),
+    edited(Checkpoints, "resume", "kind_of(found) is CheckpointKind.RELIED_ON", "False"),
 )
 add(
     "a crash loop discards the stores",

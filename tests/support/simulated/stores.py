@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from trizone.storagenode.storage.checkpoints.record import RecordKind
+from trizone.storagenode.storage.checkpoints.record import CheckpointKind
 from trizone.storagenode.storage.memory_store import MemoryStore
 from trizone.storagenode.storage.store import Store
 
@@ -84,9 +84,9 @@ class MemoryStores:
         """There are no checkpoints."""
         return False
 
-    def record_kind(self, _partition, _replica):
+    def checkpoint_kind(self, _partition, _replica):
         """Likewise."""
-        return RecordKind.NONE
+        return CheckpointKind.NONE
 
     def forget_checkpoint(self, _partition, _replica):
         """Likewise."""

@@ -1,0 +1,69 @@
+"""Only `Custody` revokes a checkpoint, or rolls back or deletes a store, which may be its node's only copy."""
+
+import ast
+import re
+
+import pytest
+
+from tests.support.sources import PACKAGES, python_files, tree
+
+CUSTODY = "storagenode/storage/custody.py"
+KEEPING, STORES = "storagenode/storage/checkpoints/keeping.py", "storagenode/storage/lmdb_stores.py"
+GUARDED = {
+    # A use, as a pattern of its source text, and the files that implement it for `Custody`.
+    r"(?!.*custody\.).*\.revoke": {KEEPING},
+    r".*stores(\(.*\))?\.(discard|retire|roll_back|reopen|forget_checkpoint)": set(),
+    r"remove_record": {KEEPING, STORES},
+    r"roll_back|write_metas": {STORES, "storagenode/storage/checkpoints/record.py"},
+    r"(?!.*custody\.).*\.(is_relied_on|base_position) =": {KEEPING},
+    # A swap asserts that `Custody` has removed the old file's checkpoint.
+    r".*restoration\.swap": {"storagenode/replicas/replacing/replacer.py", "storagenode/replicas/replacing/start.py"},
+    # Besides a checkpoint, these let the log be trimmed: a snapshot, a peer's, and a log replica's leader.
+    r".*log\.append_snapshot": {
+        "storagenode/snapshots/copier.py",
+        "storagenode/replicas/hosted.py",
+        "storagenode/snapshots/trimmer.py",
+    },
+}
+
+
+def uses(module):
+    """Yield the text of each name and attribute, with ` =` if it is assigned."""
+    for node in ast.walk(module):
+        if isinstance(node, ast.Name | ast.Attribute):
+            yield ast.unparse(node) + (" =" if isinstance(node.ctx, ast.Store) else "")
+
+
+def intrusions(path, module):
+    allowed = {pattern for pattern, files in GUARDED.items() if path in files}
+    return [use for use in uses(module) if any(re.fullmatch(each, use) for each in GUARDED.keys() - allowed)]
+
+
+def test_no_other_module_destroys_a_durable_state():
+    paths = [path for path in python_files(*PACKAGES) if path.startswith(("storagenode/", "trizone/cli/node"))]
+    assert intrusions("elsewhere", tree(CUSTODY))
+    assert not {path: found for path in paths if path != CUSTODY and (found := intrusions(path, tree(path)))}
+
+
+def test_only_the_stores_delete_folders():
+    paths = [path for path in python_files(*PACKAGES) if path.startswith("storagenode/")]
+    deleting = {path for path in paths if any(use.endswith(("remove_tree", "rmtree")) for use in uses(tree(path)))}
+    assert deleting == {STORES, "storagenode/storage/trash.py"}
+
+
+@pytest.mark.parametrize(
+    "code",
+    [
+        "await executor.run(checkpoints.revoke)",
+        "hosted.store.checkpoints.revoke()",
+        "self._stores.discard(*ids)",
+        "partial(parts.stores.retire, 1, 2)",
+        "_stores(folder).roll_back(1, 2)",
+        "remove_record(disk, folder)",
+        "checkpoints.is_relied_on = False",
+        "staged.restoration.swap(store)",
+        "self._log.append_snapshot(partition, epoch, position)",
+    ],
+)
+def test_each_way_is_recognized(code):
+    assert intrusions("elsewhere", ast.parse(code))
