@@ -6,7 +6,7 @@ import asyncio
 import os
 from collections import Counter
 from collections.abc import Callable, Sequence
-from contextlib import ExitStack
+from contextlib import ExitStack, suppress
 from pathlib import Path
 from random import Random
 from types import SimpleNamespace
@@ -34,6 +34,7 @@ SEED: Final = 1
 CONNECTIONS: Final = 64
 REPLY_TIMEOUT_S: Final = 10.0
 BLOCK_BYTES: Final = 4_096
+SEGMENT_BYTES: Final = 64 << 20
 BLOCKS: Final = 1 << 24
 POLICY: Final = '{"Statement": {"Effect": "Allow", "Action": "dynamodb:*", "Resource": "*"}}'
 
@@ -69,6 +70,9 @@ def hide_machine(patches: ExitStack) -> None:
     ]
     for owner, name, replacement in replacements:
         patches.enter_context(patch.object(owner, name, replacement))
+    # The counts are those of a node under lasting load, whose segments have grown. Up to 0.6.0 they begin that large.
+    with suppress(AttributeError):
+        patches.enter_context(patch("trizone.storagenode.log.segment_sizes.FIRST_LOG_SEGMENT_BYTES", SEGMENT_BYTES))
 
 
 def _run_without_thread(_executor: object, function: Callable[..., object], *arguments: object) -> asyncio.Task[object]:
@@ -112,7 +116,7 @@ def make_cluster(setup: ClusterSetup, folder: Path) -> services.Services:
         credentials=CREDENTIALS if setup.is_signed else None,
         admin_settings={"leaders": setup.leaders, "partitions_per_table": setup.partitions},
         second_follower_delay=0.02,
-        log_segment_bytes=64 << 20,
+        log_segment_bytes=SEGMENT_BYTES,
     )
     if setup.is_signed:  # no policy would be evaluated for the admin that `credentials` makes
         cluster._known_keys = [services.KnownKey(User("user", 0.0, policies={"tables": POLICY}), *CREDENTIALS)]

@@ -49,6 +49,7 @@ class Applier:
         self._has_ample_space = has_ample_space
         self._gathering: dict[HostedReplica, int] = {}  # with the pass that must take each, oldest first
         self._passes = 0
+        self._has_met_large = False  # until then, passes do not look for large stores
         self._waiting: dict[HostedReplica, None] = {}
         self._urgent: dict[HostedReplica, None] = {}  # a subset of those
         self._wanted = asyncio.Event()
@@ -56,8 +57,10 @@ class Applier:
 
     def later(self, hosted: HostedReplica) -> None:
         """The replica has committed entries to apply, and more may come."""
-        self._gathering.setdefault(hosted, self._passes + PASSES_MAX)
-        self._arm()
+        if hosted not in self._gathering:
+            self._gathering[hosted] = self._passes + PASSES_MAX
+            self._has_met_large |= hosted.store.is_known_large
+            self._arm()
 
     def soon(self, hosted: HostedReplica) -> None:
         """The replica has committed entries that something waits for."""
@@ -91,9 +94,10 @@ class Applier:
         self._timer = None
         self._passes += 1
         may_defer = self._has_ample_space()
+        gathering = self._not_late() if self._has_met_large and may_defer else self._gathering.items()
         due = [
             (hosted, last_pass)
-            for hosted, last_pass in (self._not_late() if may_defer else self._gathering.items())
+            for hosted, last_pass in gathering
             if not (may_defer and last_pass > self._passes and _awaits_turn(hosted, tick))
         ]
         for rank, (hosted, last_pass) in enumerate(due):

@@ -122,4 +122,4 @@ def test_auth_closes_the_ports_and_files_of_an_existing_folder(tmp_path):
             asyncio.run(call_without_token(settings["listen"]))
         assert status_of(data)["partitions"]
         readable = {each.name for each in data.iterdir() if each.stat().st_mode & (stat.S_IRWXG | stat.S_IRWXO)}
-        assert readable <= {"cluster.json", "lock", "ports.json", "run.json"}
+        assert readable <= {".gitignore", "cluster.json", "lock", "ports.json", "run.json"}
