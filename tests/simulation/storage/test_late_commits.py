@@ -10,7 +10,7 @@ from tests.simulation.harness.keys import OTHER_KEYS
 from tests.simulation.harness.replicas import follower, leader, replica
 from tests.simulation.harness.snapshot_cluster import ROOMY, SMALL_STORES, TABLE, run
 from tests.support.waiting import until
-from trizone.storagenode.replicas import applier
+from trizone.storagenode.replicas import applier, loader
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.state.partition import PartitionMachine
 
@@ -169,11 +169,14 @@ def test_conditions_counts_and_a_new_leader_see_the_waiting_writes():
 
 
 @extended
-def test_a_follower_that_was_away_catches_up_without_waiting():
+def test_a_follower_that_was_away_catches_up_without_waiting(monkeypatch):
+    monkeypatch.setattr(loader, "LOAD_BYTES", 32 << 10)
+
     async def story(made):
         await begin(made)
         away = follower(made)
         await made.write(60)
+        await asyncio.sleep(0.3)
         await made.node(away).crash()
         made.node(away).start()
         committed = replica(made, leader(made)).replica.commit

@@ -4,15 +4,20 @@ from __future__ import annotations
 
 import asyncio
 from functools import cache
+from unittest.mock import patch
 
 import pytest
+from msgspec.structs import replace
 
-from tests.support.builders.node import LoneNode, acknowledge
+from tests.support.builders.node import LoneNode, acknowledge, receive
 from tests.support.samples.partition import TABLE, Leader, item, put
 from tests.support.samples.regional import EAST, WEST, global_table
 from tests.support.simulated.virtual_loop import run_virtual
+from tests.support.simulated.virtual_time import in_virtual_time
+from trizone.replication.lease import NEVER
+from trizone.storagenode.core.store_errors import StoreFull
 from trizone.storagenode.replicas.applier import BACKLOG, GATHER_SECONDS, Applier
-from trizone.storagenode.replicas.apply_queue import SMALL_BYTES
+from trizone.storagenode.replicas.apply_queue import SMALL_BYTES, ApplyQueue
 from trizone.storagenode.replicas.hosted import HostedReplica
 
 
@@ -163,3 +168,33 @@ def test_entries_gather_for_longer_unless_they_are_large_or_awaited_or_space_is_
         return len(moments)
 
     assert run_virtual(applies_in_a_second()) == applies
+
+
+@pytest.mark.parametrize(
+    ("table", "may_wait"),
+    [(TABLE, True), (replace(TABLE, archived=True), True), (global_table(EAST, WEST)[EAST], False)],
+    ids=["no reader", "archive", "region"],
+)
+@in_virtual_time
+async def test_a_large_leader_may_wait_unless_it_sends_its_changes(table, may_wait):
+    hosted = LoneNode().leader(4, table)
+    hosted.store.is_large = True
+    _queue_write(hosted, 1)
+    assert (hosted.feeds_readers, hosted.may_apply_late) == (table is not TABLE, may_wait)
+
+
+@in_virtual_time
+async def test_waiting_entries_keep_a_follower_fresh_only_until_its_store_refuses_them():
+    node = LoneNode()
+    hosted = node.follower()
+    hosted.store.is_large = True
+
+    def level_at() -> float:
+        return hosted.freshness.level_at(hosted.replica, node.clock.boottime(), hosted.applying.readable)
+
+    with patch.object(ApplyQueue, "flush"):
+        receive(hosted, _put_of(1))
+    assert level_at() > NEVER
+    with patch.object(hosted.store, "write", side_effect=StoreFull("no space")):
+        hosted.applying.flush()
+    assert level_at() == NEVER
