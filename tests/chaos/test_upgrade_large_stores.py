@@ -1,4 +1,4 @@
-"""Large stores are rebuilt between versions, stay plain while an upgrade is held, and are deflated after it."""
+"""Large stores are rebuilt between versions, and stay plain and keep snapshots only while an upgrade is held."""
 
 import asyncio
 import shutil
@@ -13,6 +13,7 @@ from tests.chaos.harness.upgrading import faults, writing
 from tests.support.launching import version_at
 from tests.support.waiting import eventually_async
 from trizone.cluster.features import SUPPORTED_LEVEL
+from trizone.cluster.process import EXIT_CANNOT_START
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(600)]
 
@@ -50,6 +51,28 @@ def are_marked(region):
     ]
 
 
+def have_snapshots(region):
+    return [any(folder_of(region, name).glob("snapshots/*.manifest")) for name in region.names("storagenode")]
+
+
+async def is_refused_unchanged(region, old, name):
+    """Start the release on a folder after a power cut, more often than it takes to make it discard stores."""
+
+    def files():
+        return {path: path.read_bytes() for path in folder_of(region, name).rglob("*") if path.is_file()}
+
+    region.kill(name)
+    (folder_of(region, name) / "boot").write_text("detached")
+    before = files()
+    for _ in range(4):
+        region.spawn(old, name)
+        assert await region.exit_code(name) == EXIT_CANNOT_START
+    assert "it needs release 0.7.0" in region.log(name)
+    assert files() == before
+    await region.start(LARGE, name)
+    await region.healthy()
+
+
 async def restart(region, version, *names):
     for name in names:
         await region.stop(name)
@@ -62,7 +85,7 @@ async def rebuild(region, version, name):
     """Leave a node only its log, once that is trimmed, and wait until it has fetched its replicas from its peers."""
 
     async def is_trimmed():
-        return any(folder_of(region, name).glob("snapshots/*.manifest")) and not first_segment.exists()
+        return not first_segment.exists()
 
     async def has_fetched():
         return region.log(name).count("by a snapshot") > before and await region.get(name, "/readyz?synced")
@@ -92,6 +115,10 @@ async def test_a_held_upgrade_of_large_stores_goes_back_and_a_finished_one_defla
         await create_table(admin, TEXTS)
         await admin.close()
         await upgrade(region, "hold")
+
+        async def has_no_snapshots():
+            return not any(have_snapshots(region))
+
         async with writing(region, load):
             await restart(region, LARGE, *nodes[:2])
             await overwrite(region, 1)
@@ -102,6 +129,7 @@ async def test_a_held_upgrade_of_large_stores_goes_back_and_a_finished_one_defla
             await restart(region, LARGE, *nodes[1:], *others)
             await overwrite(region, 2)
             assert not any(are_marked(region))
+            assert all(have_snapshots(region))
             await restart(region, old, *others, *nodes)
             assert await has_texts(region, 2)
 
@@ -111,6 +139,8 @@ async def test_a_held_upgrade_of_large_stores_goes_back_and_a_finished_one_defla
             await overwrite(region, 3)
             assert all(are_marked(region))
             await rebuild(region, LARGE, nodes[1])
+        await eventually_async(has_no_snapshots, "the checkpoints have replaced the snapshots")
+        await is_refused_unchanged(region, old, nodes[2])
         region.kill(nodes[0])  # the rebuilt node must now be part of every majority
         assert await has_texts(region, 3)
         assert await faults(region, load) == []

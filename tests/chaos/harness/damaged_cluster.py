@@ -23,7 +23,7 @@ def reserved_address():
     return f"127.0.0.1:{next(port for port in range(21_000, 30_000) if is_free(port) and reserve_port(port))}"
 
 
-def write_settings(data):
+def write_settings(data, of_nodes):
     at = {name: reserved_address() for name in (*NODES, ADMIN, "router-1")}
     (data / "config").mkdir()
     for name, address in at.items():
@@ -31,6 +31,7 @@ def write_settings(data):
         settings |= {"partitions_per_table": 1} if name == ADMIN else {"name": name, "auto_admins": [at[ADMIN]]}
         settings |= {"seeds": [at[node] for node in NODES]} if name == "router-1" else {"data": str(data / name)}
         settings |= {"zone": name, "log_segment_bytes": 1 << 20, "scrub_interval": 2} if name in NODES else {}
+        settings |= of_nodes if name in NODES else {}
         (data / f"config/{name}.toml").write_text("".join(f"{k} = {json.dumps(v)}\n" for k, v in settings.items()))
 
 
@@ -126,8 +127,8 @@ class DamagedCluster(Deployment):
 
 
 @asynccontextmanager
-async def damaged_cluster(data):
-    write_settings(data)
+async def damaged_cluster(data, **of_nodes):
+    write_settings(data, of_nodes)
     cluster = DamagedCluster(data)
     try:
         await cluster.start(CURRENT, *cluster.settings)
