@@ -9,11 +9,12 @@ from __future__ import annotations
 import asyncio
 from collections import Counter
 from collections.abc import Awaitable, Callable, Mapping
-from contextlib import ExitStack
+from contextlib import ExitStack, nullcontext
 from copy import deepcopy
 from dataclasses import dataclass, field
 from functools import partial
 from typing import Any, Final
+from unittest.mock import patch
 
 from tests.simulation.checkers.replicas import describe
 from tests.simulation.harness.cluster import NodeMember
@@ -22,6 +23,7 @@ from tests.simulation.swarm.thresholds import lowered
 from tests.support.unforeseen import expecting_errors
 from tests.support.waiting import until
 from trizone.storagenode.replicas.hosted import HostedReplica
+from trizone.storagenode.snapshots.installer import Installer
 
 SEED: Final = 2
 KEYS: Final = 24
@@ -45,6 +47,8 @@ class Story:
     """The cluster's highest level at first. With one, the logs are trimmed behind snapshots."""
     errors: tuple[str, ...] = ()
     """Texts of the errors that the event plants."""
+    withholds_copies: bool = False
+    """A child asks its leader until its parent has replayed the seal. This shows that it can do without an answer."""
 
 
 class Scene:
@@ -237,6 +241,7 @@ def tell(story: Story, cut_at: int | None = None) -> int:
             raise AssertionError(f"with a cut at step {cut_at}: {failures[:3]} {error!r}") from error
         steps = max(scene.steps.values())
 
-    with lowered({**CONSTANTS, **story.constants}), expecting_errors():  # the cluster's failures have these too
+    copies = patch.object(Installer, "_source_of", lambda *_: 0) if story.withholds_copies else nullcontext()
+    with copies, lowered({**CONSTANTS, **story.constants}), expecting_errors():  # the cluster's failures have these too
         run(SEED, main, expected_errors=story.errors, **{**SETTINGS, **story.settings})
     return steps
