@@ -1,7 +1,8 @@
 """Brings two real nodes into a given state, with the third dead for good, and judges what they then do.
 
 X has taken snapshots and trimmed its log, and its disk is damaged. Y keeps its whole log and has no snapshot of its
-own accord. `can_serve` decides from what their disks hold, and uses none of the product's rules.
+own accord. With large stores, X's checkpoint takes the part of its snapshot. `can_serve` decides from what their
+disks hold, and uses none of the product's rules.
 """
 
 from __future__ import annotations
@@ -42,6 +43,8 @@ class Survivors(NamedTuple):
     """Or "intact", or "running" if Y never stops."""
     damaged_log: str = ""
     """With "X" or "Y", an entry that both have, and that X's snapshot lacks, fails its checksum there."""
+    size: str = "small"
+    """Or "large". X then has no snapshot, and one that is "flipped" stands for damage in its checkpoint."""
 
     def __str__(self):
         return "/".join(self).replace(" ", "_")
@@ -114,6 +117,7 @@ class Scene:
             member.node.hand_overs.preferred = lambda _: 0
             member.node.snapshots.keeper._next_due = lambda: None
             member.node.snapshots.keeper._paying = list
+            member.node.snapshots.copier.bases._advance = lambda *_: False
         self.y._settings = replace(self.y._settings, snapshot_log_bytes=1 << 30, log_bytes_max=1 << 32)
 
     def _has_log_replica(self):
@@ -131,7 +135,7 @@ class Scene:
             self._isolate(self.y)
         await self._fill_segments()
         for hosted in self.x.hosted_all():
-            assert await self.x.process.start(self.x.node.snapshots.copier.take(hosted))
+            await self._cover(hosted)
         self.x.node.snapshots.trimmer.fullness = lambda: 1.0  # it keeps no entries for others
         self.x.process.call(self.x.node.snapshots.trimmer.trim)
         assert await until(lambda: self.hosted(self.x).replica.first_position > shared + 3, step=0.05), describe(
@@ -146,6 +150,20 @@ class Scene:
             self._isolate(self.y if logs == "X longer" else self.x)
         await self.world.write(KEYS, keys=KEYS)
         await asyncio.sleep(0.3)
+
+    async def _cover(self, hosted):
+        """Give X a base of its present state, and no later one."""
+        x, copier = self.x, self.x.node.snapshots.copier
+        if self.state.size == "small":
+            assert await x.process.start(copier.take(hosted))
+            return
+        x.process.call(hosted.applying.flush)
+        assert await until(lambda: copier.bases.suits(hosted), step=0.05)
+        await x.process.start(copier.bases.secure(hosted))
+        hosted.store.checkpoints._suspensions += 1
+        x.process.call(copier._custody.release_log, hosted)
+        await x.process.start(x.node.flusher.flushed())
+        copier._folder.remove_all(hosted.partition_id, hosted.replica.replica)  # a child may have taken one
 
     async def _fill_segments(self):
         last = self.x.node.log.current_segment + 2
@@ -181,8 +199,10 @@ class Scene:
         state, x, y = self.state, self.x, self.y
         leading = self.hosted(self.third).replica
         self.committed = {at: leading.epoch_at(at) for at in range(leading.first_position, leading.commit + 1)}
+        is_large = state.size == "large"
+        has_base = state.snapshot == "intact" and not (is_large and "lost" in state.store)
         disks = [
-            self._holdings(x, has_store=state.store == "intact", has_snapshot=state.snapshot == "intact"),
+            self._holdings(x, has_store=state.store == "intact", has_snapshot=has_base),
             self._holdings(y, has_store=state.y_store != "lost", has_snapshot=True),
         ]
         if state.damaged_log:
@@ -192,13 +212,16 @@ class Scene:
         self.is_recoverable = can_serve(disks, self.committed)
         self._isolate(x)
         await self.third.crash(power_lost=True)  # calls to it time out
-        del y.node.snapshots.keeper._next_due
+        del y.node.snapshots.keeper._next_due, y.node.snapshots.copier.bases._advance
         if state.y_store != "running":
             await self._stop(y, loses_store=state.y_store == "lost")
-        if state.snapshot == "flipped":
+        if state.snapshot == "flipped" and not is_large:
             damage_snapshots(self.world, x.name)
         if state.store not in ("intact", "lost"):
             flip_row(self.hosted(x))
+        if state.snapshot == "flipped" and is_large and not self.hosted(x).replica.log_only:
+            store = self.hosted(x).store
+            store.checkpoints.begin(store.applied().position)()
         if "known" in state.store:
             assert await until(lambda: x.node.upkeep.scrub.damaged_rows, step=0.05), describe(self.cluster)
             await asyncio.sleep(0.5)
@@ -216,7 +239,8 @@ class Scene:
         disk = Holdings({0}, {at: replica.epoch_at(at) for at in range(replica.first_position, replica.durable + 1)})
         if has_store and not replica.log_only:
             disk.states.add(hosted.store.applied().position)
-        if has_snapshot and not replica.log_only:
+        is_covered = member is self.x or member.node.snapshots.copier._folder.newest(self.partition, replica.replica)
+        if has_snapshot and is_covered and not replica.log_only:
             disk.states.add(member.node.log.snapshot_position(self.partition))
         return disk
 
@@ -285,6 +309,7 @@ def judge(state, seed=5):
         assert not world.cluster.failures
         verdicts.append(scene.is_recoverable)
 
+    settings = SETTINGS | ({"large_store_bytes": 1} if state.size == "large" else {})
     with logged_errors() as errors:
-        run(seed, story, zones=(1, 3, 1) if state.kind == "log replica" else (1, 1, 1), **SETTINGS)
+        run(seed, story, zones=(1, 3, 1) if state.kind == "log replica" else (1, 1, 1), **settings)
     return verdicts[0]

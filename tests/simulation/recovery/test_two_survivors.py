@@ -29,7 +29,8 @@ FAMILIES = [
     product(["plain"], STORES[:3], ["intact", "flipped"], LOGS[1:4], ["lost"], ["X"]),
     product(["plain"], STORES[:3], ["intact", "flipped"], LOGS[1:3], ["lost"], ["Y"]),
 ]
-STATES = [state for family in FAMILIES for state in starmap(Survivors, family)]
+SMALL = [state for family in FAMILIES for state in starmap(Survivors, family)]
+STATES = [*SMALL, *(state._replace(size="large") for state in SMALL)]
 SAMPLE = [
     Survivors(),
     Survivors(store="known, lost"),
@@ -39,6 +40,8 @@ SAMPLE = [
     Survivors(kind="Y locked"),
     Survivors(kind="log replica", snapshot="intact", logs="Y longer"),
     Survivors(damaged_log="Y"),
+    Survivors(store="flipped, known", size="large"),
+    Survivors(store="flipped", snapshot="intact", logs="Y far behind", size="large"),
 ]
 
 
