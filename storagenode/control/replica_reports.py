@@ -112,7 +112,8 @@ def _newer_keys(hosted: HostedReplica, keys: TableKeys) -> bytes:
 def _is_restoring(hosted: HostedReplica) -> bool:
     """Return whether a replica without a state may yet get one from the files on its own node."""
     state = hosted.store_state
-    return state.is_postponed or state.cause is not None or hosted.health.state is HealthState.REPAIRING
+    is_repairing = hosted.health.state is HealthState.REPAIRING and not hosted.store.is_stand_in
+    return state.is_postponed or state.cause is not None or is_repairing or hosted.awaits_verification
 
 
 def _detail(hosted: HostedReplica, problem: ReplicaProblem | None) -> str:
@@ -121,6 +122,8 @@ def _detail(hosted: HostedReplica, problem: ReplicaProblem | None) -> str:
         return error_detail(*hosted.errors.incidents[0])
     if hosted.awaits_restore:
         return "its store is being restored from its snapshot"
+    if hosted.awaits_verification:
+        return f"its store is being verified, because {hosted.health.reason}"
     if hosted.replica.lacks_state and not hosted.health.is_damaged:
         return "it has no store, and needs a running replica whose items are as new as the start of its log"
     return "; ".join(filter(None, (hosted.health.reason, hosted.health.blocking_reason)))

@@ -43,7 +43,7 @@ class Damage(StrEnum):
     SNAPSHOT = "snapshot"
     """The replica's snapshot is damaged or missing."""
     CHECKPOINT = "checkpoint"
-    """The store was verified at its checkpoint, and has the damage there too."""
+    """The store was returned to its checkpoint, and has failed its verification there."""
     LOG = "log"
     """Committed entries fail their checksum."""
     LOG_READ = "log read"
@@ -156,10 +156,11 @@ def step(health: ReplicaHealth, event: Event) -> ReplicaHealth:
     match event:
         # A bad snapshot alone needs no repair, because an intact store can take another.
         case Found(fault, reason, covers) if health.is_damaged or fault is not Damage.SNAPSHOT:
+            is_worse = fault is Damage.STORE and fault not in health.faults  # the checkpoint may not have this damage
             return replace(
                 health,
                 state=health.state if health.is_damaged else HealthState.REPAIRING,
-                faults=health.faults | {fault},
+                faults=(health.faults - {Damage.CHECKPOINT} if is_worse else health.faults) | {fault},
                 reason=health.reason or reason,
                 covers=max(health.covers, covers),
             )
@@ -183,5 +184,6 @@ def after_restart(saved: ReplicaHealth, replay_to: tuple[int, int] | None) -> Re
     """
     target = max(saved.replay_to, replay_to or (0, 0))
     if faults := saved.faults - LOG_FAULTS - {Damage.CHECKPOINT}:
-        return ReplicaHealth(saved.state, faults, saved.reason, replay_to=target)
+        state = HealthState.REPAIRING if Damage.CHECKPOINT in saved.faults else saved.state
+        return ReplicaHealth(state, faults, saved.reason, replay_to=target)
     return ReplicaHealth(HealthState.REPLAYING, replay_to=target) if any(target) else WHOLE  # (0, 0): no replay

@@ -602,6 +602,11 @@ class HostedReplica:
         return ReplicaState.DAMAGED in self._states
 
     @property
+    def awaits_verification(self) -> bool:
+        """Whether this replica runs on a stand-in, and its own store may yet prove intact."""
+        return self.store.is_stand_in and Damage.CHECKPOINT not in self.health.faults
+
+    @property
     def awaits_restore(self) -> bool:
         """Whether this replica's own snapshot has yet to be restored after a start."""
         return self.store_state.is_postponed and not self.dropped

@@ -149,7 +149,7 @@ class Replicas:
         """Host a full replica with the first of these that is readable: its store, its snapshot, or an empty store."""
         ids = found.partition, found.replica
         health = self._context.health_file.saved.get(found.replica, WHOLE)
-        if health.is_worse_than_checkpoint and self._custody.is_kept(ids):
+        if after_restart(health, None).is_worse_than_checkpoint and self._custody.is_kept(ids):
             self._custody.set_aside(ids, health.reason)
         is_splitting = is_young or place is None or place.split is not None or bool(place.children)
         # Splits and repairs need the state, or the knowledge that there is none, from the start.

@@ -61,7 +61,7 @@ class CheckpointBases:
 
     def notice(self, hosted: HostedReplica) -> None:
         """Watch a replica from now on, if it is large or relies on its checkpoint."""
-        if hosted.partition_id not in self._watched and (is_relied_on(hosted.store) or self.suits(hosted)):
+        if (hosted.store.is_known_large or is_relied_on(hosted.store)) and hosted.partition_id not in self._watched:
             self._watched[hosted.partition_id] = hosted
             self._noticed.set()
 

@@ -189,7 +189,8 @@ class Custody:
                 elif stop is LastStop.KEEPS_CRASHING:
                     self.suspects[ids] = "the process crashed again and again"
             elif not (stop.trusted or (stop is LastStop.MACHINE_CRASHED and self._stores.roll_back(*ids))):
-                self._stores.discard(*ids)
+                # A lost record looks like none, so a store that nothing else could rebuild goes to the trash.
+                (self._stores.retire if self._lacks_other_base(ids) else self._stores.discard)(*ids)
             if checks_pages and ids not in self.suspects and (damage := self._stores.structural_damage(*ids)):
                 self.set_aside(ids, damage)
         return kept

@@ -125,6 +125,7 @@ class LmdbStore:
             self._sum = load_sum(self, self._applied.position)
             if self.checkpoints is not None:
                 self.checkpoints.opened_at(self._applied.position)
+                self._is_large = self.is_large
         except CorruptItem as error:
             self._environment.close()
             raise StoreBroken(str(error)) from error
@@ -435,6 +436,7 @@ class LmdbStore:
         self.encrypted, self._is_deflated, self.pages = other.encrypted, other._is_deflated, other.pages
         self.checkpoints, self.is_stand_in = other.checkpoints, other.is_stand_in
         self._is_large, self._examine_at = False, 0
+        self._is_large = self.is_large
 
     def swap(self, other: LmdbStore, file: str) -> None:
         """As `take_over`, for a new store whose file was renamed to `file`."""

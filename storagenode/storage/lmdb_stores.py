@@ -78,7 +78,7 @@ class LmdbStores:
         if not self._disk.exists(f"{(path := self._path(partition, replica))}/{DATA_FILE}"):
             raise StoreBroken("its file is missing")
         uncache_store(self._disk, path)
-        self.roll_back(partition, replica)  # without a valid record, the newest state may still prove intact
+        roll_back(self._disk, path)  # without a valid record, the newest state may still prove intact
         if damage := self.structural_damage(partition, replica):
             raise StoreBroken(damage)
         allocate_lock_file(self._disk, path)

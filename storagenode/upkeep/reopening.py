@@ -18,7 +18,7 @@ from trizone.cluster.runtime.pace import Pace
 from trizone.dynamo.codec import CorruptItem
 from trizone.storagenode.core.log_errors import LogBroken, LogCorrupt
 from trizone.storagenode.core.store_errors import DAMAGE, StoreError, StoreLocked, is_out_of_space
-from trizone.storagenode.replicas.health import Damage, Found
+from trizone.storagenode.replicas.health import LOG_FAULTS, Damage, Found
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.replicas.replacing.causes import Cause
@@ -72,23 +72,25 @@ class Reopening:
         A store whose rows prove damaged is used all the same, so that it can serve the others if no peer has them.
         """
         parts = self._parts
-        if hosted.dropped or not hosted.health.trusts_own_files:
+        if hosted.dropped or not hosted.health.faults.isdisjoint(LOG_FAULTS):
             return
         if is_relied_on(hosted.store) and hosted.health.is_worse_than_checkpoint:
             await self._stand_aside(hosted)
             if parts.clock.boottime() < self._reopened_at.pop(hosted.partition_id, -inf) + RELAPSE_S:
                 return
-        reopened = _Reopened()
+        reopened, before = _Reopened(), hosted.health
 
         def resumed() -> None:
             self._reopened_at[hosted.partition_id] = parts.clock.boottime()
+            if Damage.DIVERGED in before.faults:  # no verification can tell that
+                hosted.change_health(Found(Damage.DIVERGED, before.reason))
             if (damage := reopened.damage) is not None:
                 fault = Damage.ROW if isinstance(damage, CorruptItem) else Damage.STORE
                 hosted.change_health(Found(fault, str(damage)))
                 hosted.change_health(Found(Damage.CHECKPOINT, ""))
 
         def is_wanted() -> bool:
-            return hosted.store.is_stand_in and hosted.health.trusts_own_files
+            return hosted.store.is_stand_in and hosted.health.faults.isdisjoint(LOG_FAULTS)
 
         build = partial(self._verify, hosted, reopened)
         try:
@@ -103,6 +105,8 @@ class Reopening:
                 _log.error("partition %d cannot be rebuilt from its checkpoint: %s", hosted.partition_id, error)
         finally:
             reopened.discard()
+        if hosted.store.is_stand_in:
+            hosted.change_health(Found(Damage.CHECKPOINT, ""))
 
     async def _stand_aside(self, hosted: HostedReplica) -> None:
         """Close the store, so that nothing more is written to it, and go on with a stand-in."""

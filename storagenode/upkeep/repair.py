@@ -310,6 +310,8 @@ class Repairs:
         The replica may then serve its intact rows, but only if its row sum shows that none is hidden. So the store is
         verified first.
         """
+        if hosted.awaits_verification:
+            return
         try:
             if not (hosted.health.hides_rows or hosted.dropped):
                 await require_whole(hosted.store, self._executor, hosted.pages, self._copier.pace.take)

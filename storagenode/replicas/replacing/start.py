@@ -53,7 +53,8 @@ class StoreStarter:
                 )
             for snapshot in plan.removed:
                 self._folder.remove(snapshot)
-            if plan.discards_store:
+            has_checkpoint = store.checkpoints is not None and store.checkpoints.is_pinning  # an empty store may too
+            if plan.discards_store or (plan.cause is Cause.START and has_checkpoint):
                 store.close()
                 self._custody.discard_outdated(ids)
                 store = self.open(*ids)

@@ -210,3 +210,20 @@ def test_a_clean_stop_loses_nothing_if_it_has_no_time_for_checkpoints(monkeypatc
         await recover(world)
 
     run(1, story, snapshot_log_bytes=64 << 20)
+
+
+def test_a_start_restores_a_snapshot_over_an_empty_store_that_has_taken_a_checkpoint():
+    async def story(world):
+        await world.start()
+        await write_until_trimmed(world)
+        await cut_all(world)
+        with patch.object(LmdbStores, "roll_back", return_value=False), free_space(0):
+            hosted = await start_alone(world, "node-b")
+            assert await until(lambda: hosted.store.checkpoints.is_current, 5.0)
+            assert hosted.store_state.is_postponed
+            await world.node("node-b").crash()
+        with patch("tests.simulation.harness.cluster.Seams", restoring_at_start(1 << 30)):
+            assert (await start_alone(world, "node-b")).store.applied().position
+        await recover(world)
+
+    run(1, story, expected_errors=("short of space",))

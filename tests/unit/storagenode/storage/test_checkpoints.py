@@ -10,10 +10,12 @@ from unittest.mock import Mock, patch
 
 import pytest
 
+from tests.support.cold_files import evict
 from tests.support.power_cuts import PowerCutDisk, WatchedFile
 from tests.support.simulated.disk import SimulatedDisk
 from tests.support.simulated.machine import SeededRandom
 from tests.unit.storagenode.storage.stores import put
+from trizone.cluster.runtime.local_disk import LocalDisk
 from trizone.storagenode.core.identity import accept_loss, start_identity
 from trizone.storagenode.core.store_errors import MapFull
 from trizone.storagenode.storage.checkpoints.schedule import CheckpointStep, Schedule, Unsaved
@@ -204,3 +206,25 @@ def test_a_record_whose_file_is_gone_is_removed(stores, store):
         put(again, new=bytes(40))
         assert again.checkpoints.pinned_bytes() == 0
     assert not stores.roll_back(1, 1)
+
+
+def _bytes_read_from_disk():
+    return int(dict(line.split(": ") for line in Path("/proc/self/io").read_text().splitlines())["read_bytes"])
+
+
+@pytest.mark.skipif(not Path("/proc/self/io").exists(), reason="needs Linux's counters")
+def test_a_doubted_store_is_read_from_the_disk_although_it_is_in_the_page_cache(tmp_path):
+    stores = LmdbStores(LocalDisk(), f"{tmp_path}/partitions", f"{tmp_path}/trash", lambda: 0.0)
+    with closing(stores.open(1, 1)) as store:
+        put(store, **{f"{number:04}": bytes(900) for number in range(2000)})
+        store.checkpoints.begin()()
+        position, live, path = store.applied().position, store.space().live, store._environment.file
+        put(store, later=b"x" * 40)
+    evict([path])
+    before = _bytes_read_from_disk()
+    Path(path).read_bytes()
+    if (cached := _bytes_read_from_disk()) == before:
+        pytest.skip("the temporary folder is not on a disk")
+    with closing(stores.reopen(1, 1)) as store:
+        assert store.applied().position == position
+    assert _bytes_read_from_disk() - cached >= live
