@@ -81,7 +81,7 @@ def test_a_passing_read_error_does_not_replace_the_checkpoint_by_the_doubted_sta
             opened.append((store := reopen(*given)).applied().position)
             return store
 
-        await asyncio.sleep(0.1)
+        await scene.world.settle()
         for member in scene.nodes:
             member.process.call((hosted := scene.replica(member)).applying.flush)
             assert hosted.store.checkpoints.base_position < hosted.store.applied().position
