@@ -173,7 +173,7 @@ class StorageNodeSettings(Settings, frozen=True, kw_only=True, forbid_unknown_fi
     """The node's [rate limit](disks.md#rebuild-speed) for copying snapshots. The default does not limit an idle node;
     any other value does."""
     large_store_bytes: Bytes = DEFAULT_LARGE_STORE_BYTES
-    """The size from which a replica's store counts as large, and is compressed and checkpointed more often."""
+    """The size from which a replica's store counts as large. It is then compressed, and keeps no snapshot."""
     compress_large_stores: bool = True
     """Whether large stores [compress](disks.md#compression) the items that they write. Those that are already
     compressed stay readable."""

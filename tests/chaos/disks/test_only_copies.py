@@ -35,7 +35,7 @@ async def only_copies(data):
         assert not any("by a snapshot" in cluster.log(name) for name in NODES)
 
 
-@pytest.mark.parametrize("how", tiered(rotating=[signal.SIGABRT], slow=[signal.SIGKILL, signal.SIGSEGV]), ids=repr)
+@pytest.mark.parametrize("how", tiered(extended=[signal.SIGABRT], slow=[signal.SIGKILL, signal.SIGSEGV]), ids=repr)
 async def test_all_nodes_crash_ten_times_within_seconds_of_their_starts(tmp_path, how):
     async with only_copies(tmp_path) as cluster:
         for _ in range(10):
@@ -46,7 +46,7 @@ async def test_all_nodes_crash_ten_times_within_seconds_of_their_starts(tmp_path
         assert all("again and again" in cluster.log(name) for name in NODES)
 
 
-@pytest.mark.parametrize("start", tiered(extended=[0], slow=[128]), ids=lambda at: f"from byte {at}")
+@pytest.mark.parametrize("start", tiered(rotating=[0], slow=[128]), ids=lambda at: f"from byte {at}")
 async def test_the_lock_files_of_all_stores_are_zeroed(tmp_path, start):
     """LMDB's header ends at byte 128. After it comes the table of readers, which protects the checkpoint."""
     async with only_copies(tmp_path) as cluster:

@@ -56,7 +56,7 @@ def _revoking_first(function):
     return revoking
 
 
-_NO_OTHER_BASE_NEEDED = replaced(Custody, "has_other_base", lambda *_: True)
+_NO_OTHER_BASE_NEEDED = replaced(Custody, "_has_other_base", lambda *_: True)
 _NO_COVER = replaced(SnapshotCopier, "covering", lambda *_: nullcontext())
 
 add(
