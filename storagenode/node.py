@@ -100,14 +100,17 @@ from trizone.storagenode.replicas.thrifty import ThriftySending
 from trizone.storagenode.seams import Seams
 from trizone.storagenode.serving.dispatch import Dispatcher
 from trizone.storagenode.serving.eventual_reads import EventualReads
+from trizone.storagenode.serving.growth_gate import GrowthGate
 from trizone.storagenode.serving.reads import ReadHandler
 from trizone.storagenode.serving.stream_waits import StreamWaits
 from trizone.storagenode.serving.vector_searches import VectorSearches
 from trizone.storagenode.serving.writes import WriteHandler
 from trizone.storagenode.snapshots.snapshots import Snapshots
 from trizone.storagenode.snapshots.source import METHOD as SNAPSHOT_METHOD
+from trizone.storagenode.space.blame import Blame
 from trizone.storagenode.space.disk_space import DiskSpace
 from trizone.storagenode.space.plain_data import PlainData
+from trizone.storagenode.space.room import RecoveryRoom
 from trizone.storagenode.splits.participants import METHOD as SPLIT_METHOD
 from trizone.storagenode.splits.splits import Splits
 from trizone.storagenode.starting import open_log, review_stores, when_there_is_room
@@ -432,7 +435,8 @@ class StorageNode:
         self.load_checks = LoadChecks(parts)
         seams = self._seams
         scratch = Scratch(seams.disk, settings.data, parts.executor, seams.random, settings.disk_reserve_bytes)
-        self.feeds = Feeds(parts, self.calls, self.report_soon, scratch, self._lacks_space, self.upkeep.stale_items)
+        self.room, self.blame = RecoveryRoom(parts, seams.disk, self.report_soon), Blame(parts)
+        self.feeds = Feeds(parts, self.calls, self.report_soon, scratch, self.blame, self.upkeep.stale_items)
         self.splits = Splits(parts, self.snapshots.copier, lambda: self.registry, self.elections.beat_soon)
         self.encrypting = Encrypting(parts, self.snapshots, self.splits.copies)
         self._loops += [
@@ -456,6 +460,7 @@ class StorageNode:
             has_key_service=self._seams.ring is not None,
             flush_counts=self.attester.roll_call.flush_counts,
             copies=self.snapshots.installer.copies,
+            room=self.room.report,
         )
         self.session = AdminSession(
             clock, self.reports, transport, settings.auto_admins, settings.report_interval, transport.leader
@@ -524,8 +529,8 @@ class StorageNode:
         settings, clock, tasks, space, replicas = self.settings, self.clock, self.tasks, self.space, self.replicas
         pressure = Pressure(parts)
         meter = Meter(parts, self._seams.cpu_seconds, self.loop_page_faults, self._seams.core_wait_seconds)
-        self.monitor = ImpairmentMonitor(parts, pressure, meter, self.report_soon)
-        archive = ArchiveFeeds(parts, self.feeds.loop)
+        self.monitor = ImpairmentMonitor(parts, pressure, self.room, meter, self.report_soon)
+        archive = ArchiveFeeds(parts, self.feeds.loop, self.blame)
         executor = self._seams.search_executor or parts.executor
 
         def threads() -> int:
@@ -541,8 +546,9 @@ class StorageNode:
             self.searches,
             EventualReads(parts),
         )
+        gate, rewinding = GrowthGate(self.blame, self.feeds.indexes), self.upkeep.rewinding
         writes = WriteHandler(
-            clock, tasks, parts.reader, pressure, replicas.get, lambda: self.log.pending_bytes, self.upkeep.rewinding
+            clock, tasks, parts.reader, pressure, gate, replicas.get, lambda: self.log.pending_bytes, rewinding
         )
         lazy, expects = self.registry if self._seams.lazy_partitions else None, self.splits.participants.expects
         stale_items = self.upkeep.stale_items
@@ -564,9 +570,6 @@ class StorageNode:
             self._loops.append(self._endpoints.admin_links.run)
 
     # --- state ---
-
-    def _lacks_space(self, hosted: HostedReplica) -> bool:
-        return self.space.is_low or not self.peers.short_nodes.isdisjoint(hosted.nodes.values())
 
     @property
     def short_of_space(self) -> bool:

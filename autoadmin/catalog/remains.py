@@ -55,11 +55,17 @@ def with_remains(
 
 
 def without_due_remains(
-    catalog: Catalog, now: float, settings: AutoAdminSettings, short: AbstractSet[int], *, may_expire: bool = True
+    catalog: Catalog,
+    now: float,
+    settings: AutoAdminSettings,
+    short: AbstractSet[int],
+    *,
+    may_expire: bool = True,
+    blamed: AbstractSet[int] = frozenset(),
 ) -> CatalogChange | None:
-    """Drop the remains that have expired, or have a replica on one of the nodes that are `short` of space."""
+    """Drop the remains that have expired, are `blamed` for filling a disk, or are on a `short` node."""
     topology, horizon = catalog.topology, _horizon(now if may_expire else 0.0, settings)
-    due = tuple(each.id for each in topology.remains if _is_due(topology, each, horizon, short))
+    due = tuple(each.id for each in topology.remains if each.id in blamed or _is_due(topology, each, horizon, short))
     if not due:
         return None
     return next_change(catalog, removed_tables=due, partitions=drop_orders(topology, due, topology.version + 1))

@@ -17,6 +17,7 @@ from trizone.cluster.clients.commands import (
     AdminConnection,
     ChangeUpgrade,
     DetachTable,
+    DiscardStreams,
     ManageNodes,
     ReadJob,
     SplitPartition,
@@ -39,6 +40,7 @@ RELAYED: Final[tuple[type[AdminCommand[Any]], ...]] = (
     DetachTable,
     ChangeUpgrade,
     AcknowledgeEvents,
+    DiscardStreams,
 )
 """None of them reads or changes users."""
 _INSTEAD: Final = "name the cluster with --config or --data"

@@ -75,8 +75,10 @@ class Reports:
         has_key_service: bool,
         flush_counts: Callable[[], bytes],
         copies: Callable[[], list[node_pb2.CopyReport]],
+        room: Callable[[], node_pb2.RoomReport | None],
     ) -> None:
         self._copies = copies
+        self._room = room
         self._flush_counts = flush_counts  # for the roll call; the report's field for them is named `stamp`
         self._is_encrypted = is_encrypted
         self._has_key_service = has_key_service
@@ -118,6 +120,7 @@ class Reports:
             short_of_space=self._space.short,
             impairment=self._peers.vitals.report,
             copies=self._copies(),
+            room=self._room(),
             encrypted=self._is_encrypted(),
             has_key_service=self._has_key_service,
             replicas=self.replicas.reports(None if news is None else news.changed),
@@ -137,7 +140,7 @@ class Reports:
         step = min(DISK_STEP, self._volume.size // 100) or DISK_STEP  # the size is 0 before the first report
         disk = space.free // step, space.trash_bytes // step, space.short, self._is_encrypted()
         impairment = self._peers.vitals.report
-        health = impairment.reason, impairment.hung_s, self._copies()
+        health = impairment.reason, impairment.hung_s, self._copies(), space.is_crowded, self._peers.blamed
         return NodeState((self._catalog.topology.at, self._catalog.gap, disk, health, self._dropped()), replicas)
 
     def sign_of_life(self) -> node_pb2.Report:

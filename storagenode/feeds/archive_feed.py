@@ -4,14 +4,14 @@ The *archiver* is the process that writes backups. A *change row* records one wr
 until every *reader*, a named log position, has passed it. The archiver's requests come to `ArchiveFeeds.handle`, and
 `reader_loop.py` calls `ArchiveFeed.send` and logs `confirmed` as the reader's position.
 
-No write waits for the archive. A leader gives up its *backlog*, the unconfirmed rows, before that fills a disk, and the
+A leader gives up its *backlog*, the unconfirmed rows, if its own table fills a disk (`space/growth.py`), and the
 archiver then finds a gap. `readers.span.end` is the position at which a split *sealed* (closed) the partition, or 0.
 """
 
 from __future__ import annotations
 
 import logging
-from collections import deque
+from collections import Counter, deque
 from contextlib import closing
 from typing import Final
 
@@ -26,6 +26,7 @@ from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.replicas.remote_copies import RemoteCopies
 from trizone.storagenode.replicas.verified_copy import source_of
+from trizone.storagenode.space.blame import Blame
 from trizone.storagenode.state.changes.archive_reads import (
     SLICE_BYTES,
     SLICE_ITEMS,
@@ -45,6 +46,7 @@ STALLED_S: Final = 30.0
 """Changes that have waited this long count as a backlog."""
 MEASURED_ROWS: Final = 1_000
 MEASURED_BYTES: Final = 1 << 20
+YIELDED_BYTES_MIN: Final = 256 << 10
 CHECKPOINT_S: Final = 1.0
 COPY_IDLE_S: Final = 3600.0
 """A copy counts as abandoned after this time. It is long, because the archiver takes all its tables in turns."""
@@ -55,14 +57,13 @@ _log = logging.getLogger(__name__)
 class ArchiveFeeds:
     """Serves the archiver on one node. Its rate limit is lower while the node is busy."""
 
-    def __init__(self, parts: NodeParts, loop: ReaderLoop) -> None:
+    def __init__(self, parts: NodeParts, loop: ReaderLoop, blame: Blame) -> None:
         self.loop = loop
         self.clock = parts.clock
         self.backlogs: dict[Feed, int] = {}  # the bytes of each stalled feed
         self.copies = RemoteCopies(parts.clock, COPY_IDLE_S)
         self._settings = parts.settings
-        self._space = parts.space
-        self._short_nodes = parts.peers.short_nodes
+        self._blame = blame
         self._share = parts.level.shares[NodeJob.BACKGROUND_REQUESTS]
         self._level = parts.level
         loop.register(ARCHIVE, Consumer(lambda hosted, reader: ArchiveFeed(self, hosted, reader), CHECKPOINT_S))
@@ -107,13 +108,16 @@ class ArchiveFeeds:
     def must_give_up(self, feed: Feed) -> bool:
         """Return whether this feed must give up its backlog.
 
-        Over the node's limit, the largest goes first. When a replica's disk runs low, all but tiny ones go.
+        It must if its table fills a disk, unless it is tiny. Over the node's limit, the table with the most goes first.
         """
-        size, sizes = self.backlogs[feed], self.backlogs.values()
-        room = self._space.free - self._settings.disk_reserve_bytes
-        if size >= MEASURED_BYTES and (sum(sizes) > room or self._short_nodes & set(feed.hosted.nodes.values())):
+        if self.backlogs[feed] >= YIELDED_BYTES_MIN and self._blame.must_yield(feed.hosted):
             return True
-        return sum(sizes) > self._settings.archive_backlog_bytes and size == max(sizes)
+        if sum(self.backlogs.values()) <= self._settings.archive_backlog_bytes:
+            return False
+        by_table: Counter[int] = Counter()
+        for each, size in self.backlogs.items():
+            by_table[each.hosted.table_id] += size
+        return by_table[feed.hosted.table_id] == max(by_table.values())
 
 
 class ArchiveFeed(Feed):

@@ -75,6 +75,10 @@ class Feed:
         """The next TOUCH entry of an unfinished backfill; None while the destination is busy."""
         return None
 
+    def give_up(self) -> bytes | None:
+        """Return the entry that drops changes before their retention ends, if they must go. Called on each tick."""
+        return None
+
     def send(self) -> None:
         """Start sending without blocking. Wake the loop when a reply arrives."""
 

@@ -16,13 +16,14 @@ from trizone.cluster.requests.executor import Executor
 from trizone.storagenode.core.load_level import NodeJob
 from trizone.storagenode.feeds.block_fill import BlockFills
 from trizone.storagenode.feeds.feed import Consumer
+from trizone.storagenode.feeds.leftovers import delete_leftovers
 from trizone.storagenode.feeds.propagation import Propagation
 from trizone.storagenode.feeds.reader_loop import ReaderLoop
 from trizone.storagenode.feeds.regions import Regions
 from trizone.storagenode.feeds.shard_rollover import ShardRollover
 from trizone.storagenode.feeds.stream_trimming import open_trimming
-from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.node_parts import NodeParts
+from trizone.storagenode.space.blame import Blame
 from trizone.storagenode.state.changes.readers import STREAM
 from trizone.storagenode.upkeep.stale_items import StaleItemGuard
 
@@ -39,15 +40,16 @@ class Feeds:
         requests: Executor,
         report: Callable[[], None],
         scratch: Scratch,
-        is_low_on_space: Callable[[HostedReplica], bool],
+        blame: Blame,
         stale_items: StaleItemGuard,
     ) -> None:
         settings, clock, replicas = parts.settings, parts.clock, parts.replicas.__iter__
         share = parts.level.shares[NodeJob.OWN_JOBS]
-        self.loop = ReaderLoop(clock, replicas, requests, report, share)
+        self.loop = ReaderLoop(clock, replicas, requests, report, share, lambda: parts.space.is_crowded, blame.stops)
+        self._delete_leftovers = partial(delete_leftovers, clock, replicas, share)
         self.indexes = Propagation(self.loop, clock, requests, BlockFills(requests, parts.tasks, share, scratch))
-        self.regions = Regions(self.loop, parts, stale_items)
-        trimming = partial(open_trimming, clock, is_low_on_space)
+        self.regions = Regions(self.loop, parts, stale_items, blame.stops)
+        trimming = partial(open_trimming, clock, blame.must_yield)
         self.loop.register(STREAM, Consumer(trimming, retention=settings.stream_retention))
         self.rollover = ShardRollover(
             clock, replicas, parts.topology, settings.stream_shard_seconds, settings.stream_retention
@@ -58,3 +60,4 @@ class Feeds:
         async with asyncio.TaskGroup() as group:
             group.create_task(self.loop.run())
             group.create_task(self.rollover.run())
+            group.create_task(self._delete_leftovers())

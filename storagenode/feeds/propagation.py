@@ -265,6 +265,12 @@ class Propagation:
         feeds = self._loop.feeds(hosted) if hosted.feeds_readers else ()  # a former leader's feeds close a turn later
         return frozenset(feed.index_table for feed in feeds if isinstance(feed, IndexSender) and feed.filled)
 
+    def lagging(self, hosted: HostedReplica, seconds: float) -> str:
+        """Return the name of a complete index that is at least so far behind this partition, or ""."""
+        now_ms = self._clock.wall() * 1000
+        lags = (each.lag(now_ms) for each in self._loop.feeds(hosted) if isinstance(each, IndexSender) and each.filled)
+        return next((lag.index_name for lag in lags if lag.seconds >= seconds), "")
+
     def lags(self) -> list[IndexLag]:
         """Return how far each index is behind, for every partition led here."""
         now_ms = self._clock.wall() * 1000

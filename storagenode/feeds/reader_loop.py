@@ -52,6 +52,7 @@ from trizone.storagenode.storage.paging.probe import Forecast, RowProbe
 
 TICK_INTERVAL_S: Final = 5.0
 """How often every partition's progress is checkpointed, however little there is."""
+CROWDED_CHECKPOINT_S: Final = 0.1
 TURN_MAX_S, TURN_PARTITIONS = 0.002, 16
 """A turn advances partitions up to these limits without yielding, so their requests share a message and a flush."""
 RETRY_INTERVAL_S: Final = 0.1
@@ -109,7 +110,9 @@ class _LedPartition:
 class ReaderLoop:
     """Schedules and runs the feeds of all partitions that a node leads.
 
-    `report` asks for an early report to auto-admin, when a backfill ends. Backfills keep to their `share` of time.
+    `report` asks for an early report to auto-admin, when a backfill ends. Backfills keep to their `share` of time, and
+    wait while their table `is_stopped` for filling the disks. While this node's disk `is_crowded`, progress is
+    checkpointed sooner, so that changes which are already delivered do not count as growth.
     """
 
     def __init__(
@@ -119,7 +122,11 @@ class ReaderLoop:
         requests: Executor,
         report: Callable[[], None],
         share: TimeShare,
+        is_crowded: Callable[[], bool] = lambda: False,
+        is_stopped: Callable[[HostedReplica], bool] = lambda _: False,
     ) -> None:
+        self._is_crowded = is_crowded
+        self._is_stopped = is_stopped
         self._share = share
         self._clock = clock
         self._replicas = replicas
@@ -284,6 +291,8 @@ class ReaderLoop:
         if (led := self._open(hosted)) is not None:
             for each in led.readers.values():
                 each.feed.is_deferred = False
+                if (entry := each.feed.give_up()) is not None:
+                    hosted.propose(entry)
             self._checkpoint(hosted, led)
             self.wake(hosted)
 
@@ -397,8 +406,8 @@ class ReaderLoop:
 
     def _step_backfill(self, hosted: HostedReplica, reader: _OpenReader, fill: Fill) -> None:
         """Take the backfill's next step once it has rested."""
-        if reader.resting is not None or reader.feed.fills_itself():
-            return
+        if reader.resting is not None or reader.feed.fills_itself() or self._is_stopped(hosted):
+            return  # the next tick tries again
         reader.backfill = backfill = reader.backfill or Backfill(reader.feed, fill, self._turns)
         verified_rows = self._share.step_size(STEP_ROWS)
         if not self._has_pages(hosted, reader.fill_latch, partial(backfill.expect_step, verified_rows)):
@@ -433,6 +442,7 @@ class ReaderLoop:
             return bool(_position_to_checkpoint(reader))
         waited = self._clock.boottime() - reader.checkpointed_at
         is_due = reader.items >= reader.consumer.checkpoint_items or waited > reader.consumer.checkpoint_seconds
+        is_due |= waited > CROWDED_CHECKPOINT_S and self._is_crowded()
         return is_due and bool(_position_to_checkpoint(reader))
 
     def _checkpoint(self, hosted: HostedReplica, led: _LedPartition) -> None:

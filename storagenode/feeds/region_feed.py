@@ -13,6 +13,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
+from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Final
 
@@ -33,6 +34,7 @@ HOLD_SECONDS: Final = 3.0
 """Another replicator may take over a region's reads once the current one has been silent this long."""
 WAIT_MS_MAX: Final = 1_000
 """How long a request waits for a change. Replicators wait longer for silent nodes than routers do."""
+STALLED_S: Final = 30.0
 
 _log = logging.getLogger(__name__)
 
@@ -49,10 +51,21 @@ class _LongPoll:
 
 
 class RegionFeed(Feed):
-    """The changes of one partition for one region. One replicator reads at a time; the others stand by."""
+    """The changes of one partition for one region. One replicator reads at a time; the others stand by.
 
-    def __init__(self, clock: Clock, hosted: HostedReplica, reader: Reader) -> None:
+    A region that takes nothing is cut off early if the table `is_stopped` for filling the disks.
+    """
+
+    def __init__(
+        self,
+        clock: Clock,
+        hosted: HostedReplica,
+        reader: Reader,
+        is_stopped: Callable[[HostedReplica], bool] = lambda _: False,
+    ) -> None:
         super().__init__(hosted, reader)
+        self._is_stopped = is_stopped
+        self._advanced_at = clock.boottime()  # when the region last confirmed a change
         self._clock = clock
         self._number = int(reader.id)  # of the region
         self._confirmed = reader.position
@@ -71,7 +84,7 @@ class RegionFeed(Feed):
         now = self._clock.boottime()
         # A slow replicator that has lost its turn still knows what the region has.
         if self._confirmed < request.confirmed <= self.hosted.partition.applied.position:
-            self._confirmed = request.confirmed
+            self._confirmed, self._advanced_at = request.confirmed, now
         if self._replicator not in (0, request.reader) and self._held_until > now:
             # Standby replicators need `filled` too: a backfill is complete only when all partitions have finished.
             responder.changes(storage_pb2.ChangesReply(busy=True, next=request.after, filled=self.filled))
@@ -135,6 +148,18 @@ class RegionFeed(Feed):
             return None
         if not was_overdue or self._clock.boottime() < self._retained_until:
             return None
+        return self._cut_off()
+
+    def give_up(self) -> bytes | None:
+        """Return the entry that cuts the region off, if it has stalled and the table is stopped."""
+        hosted, now = self.hosted, self._clock.boottime()
+        if now - self._advanced_at < STALLED_S or not self._is_stopped(hosted):
+            return None
+        now_ms = int(self._clock.wall() * 1000)
+        oldest_ms = reads.oldest_change_ms(hosted.store, self.confirmed, now_ms)
+        return self._cut_off() if 0 < oldest_ms < now_ms - STALLED_S * 1000 else None
+
+    def _cut_off(self) -> bytes:
         region = region_of(self._table, self._number)
         _log.warning(
             "partition %d gives up its changes for region %s, which needs a refill", self.hosted.partition_id, region

@@ -10,6 +10,7 @@ arrive. A region is *cut off* if it fell so far behind that its changes were giv
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from dataclasses import dataclass
 from functools import partial
 from typing import Final
@@ -56,14 +57,22 @@ class _LeaderState:
 class Regions:
     """Serves replicators for all partitions."""
 
-    def __init__(self, loop: ReaderLoop, parts: NodeParts, stale_items: StaleItemGuard) -> None:
+    def __init__(
+        self,
+        loop: ReaderLoop,
+        parts: NodeParts,
+        stale_items: StaleItemGuard,
+        is_stopped: Callable[[HostedReplica], bool],
+    ) -> None:
         clock, retention = parts.clock, parts.settings.region_retention
         self._stale_items = stale_items
         self._topology = parts.topology
         self._loop = loop
         self._clock = clock
         self._led: WeakKeyDictionary[HostedReplica, _LeaderState] = WeakKeyDictionary()
-        loop.register(REGION, Consumer(partial(RegionFeed, clock), CHECKPOINT_SECONDS, retention=retention))
+        loop.register(
+            REGION, Consumer(partial(RegionFeed, clock, is_stopped=is_stopped), CHECKPOINT_SECONDS, retention=retention)
+        )
 
     def handle(self, hosted: HostedReplica, request: storage_pb2.Request, responder: Responder) -> None:
         """Answer a replicator's request, under the leader's lease. Raises CorruptItem."""

@@ -24,7 +24,7 @@ from trizone.storagenode.state.commands.indexes import encode_read
 from trizone.storagenode.storage.paging.probe import RowProbe
 
 LOW_SPACE_RETENTION_SECONDS: Final = 60.0
-"""The retention of a Kinesis destination's stream while a disk is nearly full. Nobody was promised to read it later."""
+"""The retention of a Kinesis destination's stream while its table fills a disk. Nobody was promised more."""
 
 
 class StreamTrimming(Feed):
@@ -41,6 +41,12 @@ class StreamTrimming(Feed):
         keep = self._lists_shards(before_ms, now_ms)
         position = trimmed_before(self.hosted.store, known, before_ms, now_ms, keep=keep)
         return encode_read({self.reader.name: position}) if position else None
+
+    def give_up(self) -> bytes | None:
+        """Return the entry that trims all records of an ended stream that its table no longer lists."""
+        schema, end = self.hosted.partition.applied_schema, self.hosted.partition.readers.streams[self.reader.id].end
+        is_discarded = end and schema is not None and stream_of(schema, self.reader.id) is None
+        return encode_read({self.reader.name: end}) if is_discarded else None
 
     def expect_expiry(self, before_ms: int, probe: RowProbe) -> None:
         """Rehearse the search for the last record to trim."""
@@ -63,27 +69,27 @@ class StreamTrimming(Feed):
 
 
 class DestinationTrimming(StreamTrimming):
-    """Trims the stream of a Kinesis destination, early if `is_low_on_space` says so of the partition."""
+    """Trims the stream of a Kinesis destination, early if `must_yield` says so of the partition."""
 
     def __init__(
-        self, hosted: HostedReplica, reader: Reader, clock: Clock, is_low_on_space: Callable[[HostedReplica], bool]
+        self, hosted: HostedReplica, reader: Reader, clock: Clock, must_yield: Callable[[HostedReplica], bool]
     ) -> None:
         super().__init__(hosted, reader, clock)
-        self._is_low_on_space = is_low_on_space
+        self._must_yield = must_yield
 
     def expire(self, before_ms: int) -> bytes | None:
-        """Trim as any stream, but sooner on a nearly full disk, unless another stream would keep the rows anyway."""
+        """Trim as any stream, but sooner if its table fills a disk, unless another stream keeps the rows anyway."""
         streams = self.hosted.partition.readers.streams  # in a sealed partition, all have ended together
         is_alone = sum(each.end == streams[self.reader.id].end for each in streams.values()) == 1
-        if is_alone and self._is_low_on_space(self.hosted):
+        if is_alone and self._must_yield(self.hosted):
             before_ms = max(before_ms, int((self._clock.wall() - LOW_SPACE_RETENTION_SECONDS) * 1000))
         return super().expire(before_ms)
 
 
 def open_trimming(
-    clock: Clock, is_low_on_space: Callable[[HostedReplica], bool], hosted: HostedReplica, reader: Reader
+    clock: Clock, must_yield: Callable[[HostedReplica], bool], hosted: HostedReplica, reader: Reader
 ) -> StreamTrimming:
     """The feed for a stream of either kind."""
     if reader.id.startswith(KINESIS_LABEL):
-        return DestinationTrimming(hosted, reader, clock, is_low_on_space)
+        return DestinationTrimming(hosted, reader, clock, must_yield)
     return StreamTrimming(hosted, reader, clock)

@@ -30,6 +30,7 @@ from trizone.storagenode.impairment.shortage import WINDOW_S, ResourceTotals, sh
 from trizone.storagenode.impairment.signs import FLOORS, PeerState, Signs
 from trizone.storagenode.impairment.space_pressure import Pressure
 from trizone.storagenode.replicas.node_parts import NodeParts
+from trizone.storagenode.space.room import RecoveryRoom
 
 CHECK_INTERVAL_S: Final = 0.25
 """Between two measurements of the free space."""
@@ -47,7 +48,10 @@ _log = logging.getLogger(__name__)
 class ImpairmentMonitor:
     """Owns the node's verdict on itself. `report_soon` has it sent to auto-admin."""
 
-    def __init__(self, parts: NodeParts, pressure: Pressure, meter: Meter, report_soon: Callable[[], None]) -> None:
+    def __init__(
+        self, parts: NodeParts, pressure: Pressure, room: RecoveryRoom, meter: Meter, report_soon: Callable[[], None]
+    ) -> None:
+        self._room = room
         self.times_impaired = 0
         self.signs = Signs()
         """The latest measurements."""
@@ -79,6 +83,7 @@ class ImpairmentMonitor:
         while True:
             now = self._clock.boottime()
             space.measure(log_is_short=self._flusher.short_of_space)
+            self._room.watch(now)
             self._pages.watch(is_logging=self._meter.has_flushed)
             if now - self._examined_at >= EXAMINATION_INTERVAL_S:
                 self._examine(now)

@@ -1,5 +1,6 @@
 """Which writes a leader refuses while disks are short of space, and which replicas have the room to lead instead.
 
+This is the last resort, for all tables. A table that fills the disks is refused earlier (`space/growth.py`).
 Nodes learn of each other's disks from replication frames, so this works without auto-admin.
 
 A shortage has two degrees. A disk that is *short* (`space.short`, `flusher.short_of_space`, `peers.short_nodes`) is
@@ -35,12 +36,13 @@ class Pressure:
 
     @property
     def limits_writes(self) -> bool:
-        """Whether this node or a peer is short of space, so that `refusal` may refuse a write."""
+        """Whether this node or a peer is short of space or blames a table, so that a write may be refused."""
         return bool(
             self._space.short
             or self._flusher.short_of_space
             or self._log.size > self._space.log_bound
             or self._peers.short_nodes
+            or self._peers.blamed_by
         )
 
     def refusal(self, hosted: HostedReplica, *, grows: bool) -> Refusal | None:

@@ -385,6 +385,13 @@ class PeerLink:
                 frame.roll_call = True
             lane.push(frame)
 
+    def tell_blamed(self, blamed: replication_pb2.Blamed) -> None:
+        """Send the tables that fill this node's disk."""
+        if (lane := self._urgent_lane()).is_open:
+            frame = self.frame()
+            frame.blamed.CopyFrom(blamed)
+            lane.push(frame)
+
     def is_queued(self, hosted: HostedReplica) -> bool:
         """Return whether the replica already waits for its place in a batch."""
         return hosted in self._queued

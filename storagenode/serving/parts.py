@@ -35,6 +35,25 @@ def responder_for_part(calls: int, responder: Responder, defer: Defer) -> Respon
     return responder
 
 
+def first_calls(group: Responder, count: int, defer: Defer) -> Responder:
+    """Defer a group's calls after the first `count`, and return a responder whose request ends with those first ones.
+
+    The partition would otherwise decide as many of the request's calls as fit into one entry.
+    """
+    if count == group.count:
+        return group
+    defer(group.for_calls(count, group.count - count))
+    part, end = group.for_calls(0, count), group.first + count
+    part.request = storage_pb2.Request.FromString(group.request.SerializeToString())
+    if part.request.HasField("prepares"):
+        del part.request.prepares.prepares[end:], part.request.prepares.operation_ids[end:]
+    else:
+        writes = part.request.writes
+        del writes.keys[end:], writes.operation_ids[end:], writes.actions[max(0, end - len(writes.sizes)) :]
+        del writes.items[end:], writes.sizes[end:]
+    return part
+
+
 def _first_of_group(calls: int, group: Responder, defer: Defer) -> Responder:
     """Queue the group's calls after the first `calls`, and return a responder for those first ones."""
     if calls < group.count:

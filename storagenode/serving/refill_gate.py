@@ -14,7 +14,7 @@ from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import being_refilled
 from trizone.storagenode.connections.router_connection import Responder
 from trizone.storagenode.replicas.hosted import HostedReplica
-from trizone.storagenode.serving.parts import Defer, responder_for_part
+from trizone.storagenode.serving.parts import Defer, first_calls, responder_for_part
 from trizone.storagenode.state.writes.calls import WriteCall, calls_of
 from trizone.storagenode.upkeep.stale_items import ItemAccess, StaleItemGuard
 
@@ -27,7 +27,7 @@ def admitted_part(guard: StaleItemGuard, hosted: HostedReplica, responder: Respo
     if request.count and request.HasField("writes"):
         calls = calls_of(request, slice(responder.first, responder.first + responder.count))
         if plain := len(list(takewhile(_is_plain_call, calls))):
-            return _first_calls(responder, plain, defer)
+            return first_calls(responder, plain, defer)
     elif not _builds_on_items(request):
         return responder
     first = responder_for_part(1, responder, defer)
@@ -63,18 +63,3 @@ def _is_plain(write: ItemWrite) -> bool:
 
 def _is_plain_call(call: WriteCall) -> bool:
     return all(map(_is_plain, call.writes))
-
-
-def _first_calls(group: Responder, count: int, defer: Defer) -> Responder:
-    """Defer a group's calls after the first `count`, and return a responder whose request ends with those first ones.
-
-    The partition would otherwise decide as many of the request's calls as fit into one entry.
-    """
-    if count == group.count:
-        return group
-    defer(group.for_calls(count, group.count - count))
-    part, end = group.for_calls(0, count), group.first + count
-    part.request = storage_pb2.Request.FromString(group.request.SerializeToString())
-    writes = part.request.writes
-    del writes.keys[end:], writes.operation_ids[end:], writes.actions[end - len(writes.sizes) :]
-    return part

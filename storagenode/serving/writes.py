@@ -20,6 +20,7 @@ from trizone.storagenode.impairment.space_pressure import Pressure
 from trizone.storagenode.log.reader import EntryReader
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.pending_answers import PendingAnswers
+from trizone.storagenode.serving.growth_gate import GrowthGate
 from trizone.storagenode.serving.parts import Defer, responder_for_part
 from trizone.storagenode.serving.refusals import handle_error
 from trizone.storagenode.space.admission import grows_data
@@ -46,6 +47,7 @@ class WriteHandler:
         tasks: Tasks,
         log: EntryReader,
         pressure: Pressure,
+        gate: GrowthGate,
         find: Callable[[int], HostedReplica | None],
         unflushed_bytes: Callable[[], int],
         rewinding: Rewinding,
@@ -56,6 +58,7 @@ class WriteHandler:
         self._tasks = tasks
         self._log = log
         self._pressure = pressure
+        self._gate = gate
         self._unflushed_bytes = unflushed_bytes
         self._with_pending_writes: WeakSet[PendingAnswers] = WeakSet()
         self._in_flight_bytes = 0  # an upper bound: commits do not lower it, so it is recounted at the limit
@@ -83,11 +86,13 @@ class WriteHandler:
         ):  # a write stores the time, which needs checking
             responder.refuse(hosted.not_serving())
             return False
-        if self._pressure.limits_writes and (
-            refusal := self._pressure.refusal(hosted, grows=grows_data(request, hosted.partition.schema))
-        ):
-            responder.refuse(refusal)
-            return False
+        if self._pressure.limits_writes:
+            if (admitted := self._gate.admitted_part(hosted, responder, defer)) is None:
+                return False
+            responder, request = admitted, admitted.request
+            if refusal := self._pressure.refusal(hosted, grows=grows_data(request, hosted.partition.schema)):
+                responder.refuse(refusal)
+                return False
         wall_ms = int(self._clock.wall() * 1000)
         self._rewinding.check(hosted, wall_ms)
         proposals = hosted.proposals

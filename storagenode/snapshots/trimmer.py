@@ -39,7 +39,6 @@ class LogTrimmer:
         self._log = parts.log
         self._flusher = parts.flusher
         self._space = parts.space
-        self._folder = parts.folder
         self._custody = parts.custody
         self._replicas = parts.replicas
         self._peers = parts.peers
@@ -91,20 +90,11 @@ class LogTrimmer:
             }
             large = [stored.pop(hosted) for hosted in list(stored) if is_relied_on(hosted.store)]
             largest = max(large, default=0)  # only its rebuild or compaction needs a long log
-            self._adapt_bound(self._space.log_bound, sum(stored.values()) + largest, self._spare_bytes(stored, largest))
+            space = self._space
+            spare = space.free + space.trash_bytes - self._settings.disk_reserve_bytes - space.budget.needed
+            self._adapt_bound(space.log_bound, sum(stored.values()) + largest, spare)
         self._release_log_replica_entries()
         self.trim()
-
-    def _spare_bytes(self, stored: dict[HostedReplica, int], largest: int) -> int:
-        """Return the free space that the log may take, given the stores with snapshots, and the largest other one.
-
-        The log cannot be trimmed without room for every store's snapshot to catch up, and for a repair of the largest.
-        """
-        needed = self._settings.disk_reserve_bytes + 2 * max(largest, *stored.values(), 0)
-        for hosted, live in stored.items():
-            snapshot = self._folder.newest(hosted.partition_id, hosted.replica.replica)
-            needed += live if snapshot is None else max(0, live - snapshot.manifest.store_bytes)
-        return self._space.free + self._space.trash_bytes - needed
 
     def _adapt_bound(self, before: int, stored_bytes: int, free_bytes: int) -> None:
         """Let the default bound follow the data. One that the operator has chosen is fixed."""
@@ -114,7 +104,9 @@ class LogTrimmer:
             )
 
     def oldest_recent(self) -> int:
-        """Return the oldest segment that may hold entries younger than `log_keep_seconds`."""
+        """Return the oldest segment that may hold entries younger than `log_keep_seconds`, if there is room."""
+        if self._space.log_yields:
+            return self._log.current_segment
         since = self._clock.boottime() - self._settings.log_keep_seconds
         return self._ages.oldest_full_after(since, self._log.current_segment)
 
@@ -123,12 +115,12 @@ class LogTrimmer:
         return self.fullness() > KEEP_FOR_LIVE
 
     def fullness(self) -> float:
-        """Return the log's size as a share of its bound; at least `KEEP_FOR_LIVE` if the disk is short of space.
+        """Return the log's size as a share of its bound; at least `KEEP_FOR_LIVE` if the disk lacks room for it.
 
         A shortage thus stops keeping entries for dead followers, but does not by itself make `is_urgent` true.
         """
         share = self._log.size / self._space.log_bound
-        return max(share, KEEP_FOR_LIVE) if self._space.short else share
+        return max(share, KEEP_FOR_LIVE) if self._space.short or self._space.log_yields else share
 
     def trim(self) -> None:
         """Trim the unneeded segments after the current flush."""

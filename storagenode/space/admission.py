@@ -9,6 +9,8 @@ from trizone.cluster.requests.kinds import kind_of
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.table import Table
 from trizone.replication.membership import Membership
+from trizone.storagenode.state.writes.evaluation import Changed
+from trizone.storagenode.state.writes.results import Write
 
 
 def grows_data(request: storage_pb2.Request, schema: Table | None) -> bool:
@@ -21,6 +23,14 @@ def grows_data(request: storage_pb2.Request, schema: Table | None) -> bool:
     return not kind.needs_no_space(getattr(request, kind.field)) and (
         schema is None or schema.internal != ledger.PURPOSE
     )
+
+
+def enlarges(write: Write, *, adds_rows: bool) -> bool:
+    """Return whether an evaluated write makes its store larger. With `adds_rows`, any does unless its item shrinks."""
+    if not isinstance(write.outcome, Changed) or write.outcome.body is None:
+        return False
+    growth = write.growth or write.new_size - write.old.size  # the first includes local indexes
+    return growth >= 0 if adds_rows else growth > 0
 
 
 def quorum_has_room(membership: Membership, has_room: Callable[[int], bool]) -> bool:

@@ -20,6 +20,7 @@ from trizone.cluster.runtime.disk import Disk, Volume
 from trizone.cluster.runtime.executor import BlockingExecutor
 from trizone.cluster.settings import FIRST_LOG_SEGMENT_BYTES, StorageNodeSettings
 from trizone.storagenode.core.store_errors import is_out_of_space
+from trizone.storagenode.space.growth import Budget
 from trizone.storagenode.storage.store import Stores
 
 AMPLE_BYTES: Final = 1 << 30
@@ -45,6 +46,10 @@ class DiskSpace:
         self.treat_as_full = False  # by an injected fault
         self.log_bound = settings.log_bytes_max
         """The log's size above which growing writes are refused. The log's trimmer adapts it to the data."""
+        self.budget = Budget()
+        """As of the last measurement of the stores (`room.py`)."""
+        self.log_yields = False
+        """Whether the log takes more than its part of the budget, and must keep only what the replicas need."""
         first_size = node_ballast_bytes(settings.log_segment_bytes, FIRST_LOG_SEGMENT_BYTES)
         self.ballast = Ballast(disk, settings.data, first_size)
         self.is_lending = False
@@ -72,9 +77,14 @@ class DiskSpace:
         return self._disk.volume(self._settings.data)
 
     @property
+    def is_crowded(self) -> bool:
+        """Whether the disk is about to lose its room to recover (`growth.py`)."""
+        return self.budget.slack < 0
+
+    @property
     def is_low(self) -> bool:
         """Whether the disk is short of space, or will be soon."""
-        return self.short or self.free - self._settings.disk_reserve_bytes < AMPLE_BYTES
+        return self.short or self.is_crowded or self.free - self._settings.disk_reserve_bytes < AMPLE_BYTES
 
     def is_ample(self) -> bool:
         """Whether the disk is far from full, and has its whole ballast in case another program fills it at once."""

@@ -70,6 +70,8 @@ from trizone.storagenode.storage.store import SCHEMA, Applied, StoreBroken, Stor
 
 LAST_DELETE: Final = b"last delete"
 """The name of the row that holds the position of the partition's last delete: a missing item's version."""
+LEFTOVER_ROWS: Final = 192
+"""The old change rows that an empty READ entry deletes, besides those of any write."""
 
 _POSITION = struct.Struct("<Q")
 _AFTER_SEAL: Final = (
@@ -368,6 +370,8 @@ class WriteBatchBuilder:
                 self.sources[command.source] = command.position
             case ReadCommand():
                 self._set_readers(self.readers.read(command, self.batch))
+                if not command.positions:  # it only deletes old change rows (`feeds/leftovers.py`)
+                    self.batch.passed_changes += LEFTOVER_ROWS
             case TouchCommand():
                 self.readers = self.readers.touched(command, position, self.batch)
                 if command.keys and self.readers.follows:
@@ -390,7 +394,7 @@ class WriteBatchBuilder:
                 # Each of `rows` is (position, number within that entry, encoded change).
                 number_in_entry = rows[-1][1] + 1 if rows and rows[-1][0] == position else 0
                 rows.append((position, number_in_entry, encode()))
-        self.batch.passed_changes = len(self._changes) - len(rows)
+        self.batch.passed_changes += len(self._changes) - len(rows)
         self._changes.clear()  # they refer to this builder, and the cycle would keep its items in memory
 
     def _change_row(self, key: bytes, before: bytes | None, written: bytes, local_stamp: int) -> bytes:

@@ -90,6 +90,8 @@ class PartitionMachine:
         self._regional = Regional(store, items, self.roll_call)
         self._blocks = BlockWrites(store, items)
         self._may_have_changes = True
+        self.has_leftovers = False
+        """Whether the last write has left change rows that no reader needs."""
         self._set_schema(self._applied_schema, self._applied_local)
         self.row_sums = RowSums(store.applied().position, store.row_sum())
         self.lineage = load_lineage(store)
@@ -233,6 +235,7 @@ class PartitionMachine:
         if self.before_write is not None:
             self.before_write(batch)
         self._store.write(batch)
+        self.has_leftovers = batch.leaves_changes
         self.row_sums.add(entries[-1].position, self._store.row_sum())
         self._after_apply(builder)
         for observer in self.observers:

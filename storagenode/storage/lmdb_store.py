@@ -333,7 +333,8 @@ class LmdbStore:
         if batch.forget_operation_ids_before:
             _delete_old_ids(writing, batch.forget_operation_ids_before, tally_changes)
         if batch.forget_changes_to:
-            _delete_old_changes(writing, batch.forget_changes_to, layout.changes_to_forget(batch), tally_changes)
+            rows_max = layout.changes_to_forget(batch)
+            batch.leaves_changes = _delete_old_changes(writing, batch.forget_changes_to, rows_max, tally_changes)
         tally_changes.write(writing, batch.applied.position)
         return row_sum, moved
 
@@ -525,14 +526,15 @@ def _delete_old_ids(writing: lmdb.Transaction[bytes], position: int, tally_chang
 
 def _delete_old_changes(
     writing: lmdb.Transaction[bytes], position: int, rows_max: int, tally_changes: tallies.TallyChanges
-) -> None:
-    """Delete the oldest change rows up to `position`, `rows_max` at the most."""
+) -> bool:
+    """Delete the oldest change rows up to `position`, `rows_max` at the most. Return whether more may be left."""
     end = layout.change_key(position + 1)
     with writing.cursor() as cursor:
         found = cursor.set_range(layout.CHANGE)
         for _ in range(rows_max):
             if not found or not layout.CHANGE <= (key := cursor.key()) < end:
-                return
+                return False
             tally_changes.move(key, cursor.value(), None)
             cursor.delete()
             found = bool(cursor.key())
+    return True

@@ -126,7 +126,7 @@ class MemoryStore:
             self._put(key, value)
         self._forget(batch.forget_operation_ids_before)
         if batch.forget_changes_to:
-            self._forget_changes(batch.forget_changes_to, layout.changes_to_forget(batch))
+            batch.leaves_changes = self._forget_changes(batch.forget_changes_to, layout.changes_to_forget(batch))
         self._applied = batch.applied
         self._sum.take(after, moved)
 
@@ -230,12 +230,13 @@ class MemoryStore:
         elif self._rows.pop(key, None) is not None:
             del self._keys[bisect_left(self._keys, key)]
 
-    def _forget_changes(self, position: int, rows_max: int) -> None:
-        """Delete the oldest rows of past changes up to this log position, at most `rows_max` of them."""
+    def _forget_changes(self, position: int, rows_max: int) -> bool:
+        """Delete the oldest change rows up to `position`, at most `rows_max` of them. Return whether more are left."""
         first = bisect_left(self._keys, layout.CHANGE)
         last = bisect_left(self._keys, layout.change_key(position + 1))
         for key in self._keys[first : min(last, first + rows_max)]:
             self._put(key, None)
+        return last > first + rows_max
 
     def _forget(self, position: int) -> None:
         """Delete some of the oldest rows of operation ids, which recognise retries, that end before this position."""

@@ -66,7 +66,7 @@ class WriteBatch:
     changes: list[tuple[int, int, bytes]] = field(default_factory=list)
     """(position, number among the changes of that entry, change row)."""
     passed_changes: int = 0
-    """How many changes got no row, because every reader has passed them."""
+    """How many changes got no row, because every reader has passed them. So many more old rows may be deleted."""
     rows: dict[bytes, bytes | None] = field(default_factory=dict)
     """Rows of other kinds, by their whole keys (`layout`): value, or None to delete."""
     meta: dict[bytes, bytes | None] = field(default_factory=dict)
@@ -76,6 +76,8 @@ class WriteBatch:
     """Operation id rows that end before this position are deleted, a few per write."""
     forget_changes_to: int = 0
     """Change rows up to this position are deleted, some per write."""
+    leaves_changes: bool = field(default=False, compare=False)
+    """Set by the store: it has not deleted all of those."""
     encrypts: bool = False
     """The store, which has never held an item, is encrypted from this write on."""
     has_blocks: bool = False

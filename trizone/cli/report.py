@@ -44,6 +44,7 @@ _OPTIONAL_JSON_FIELDS = (
     "impaired",
     "slow_nodes",
     "shortages",
+    "crowded_nodes",
     "broken_links",
     "fork",
     "refusals",

@@ -34,6 +34,10 @@ def define_table(table: Parser) -> None:
     )
     add_target(throttle)
 
+    discard = table.add_subcommand("discard-stream", "delete the records of a table's disabled streams now", _discard)
+    discard.add_argument("table", metavar="NAME", help="the table's name")
+    add_target(discard)
+
     hot = table.add_subcommand("hot", "show the most used and most throttled keys of a table and its indexes", _hot)
     hot.add_argument("table", metavar="NAME", help="the table's name")
     hot.add_argument("--json", action="store_true", help="print the result as JSON")
@@ -50,6 +54,14 @@ def _delete(arguments: argparse.Namespace) -> None:
     from trizone.cli.table.actions import delete_table
 
     delete_table(arguments)
+
+
+def _discard(arguments: argparse.Namespace) -> None:
+    from trizone.cluster.clients.commands import DiscardStreams
+    from trizone.toolkit.client import client_for
+
+    for label in client_for(arguments).run(DiscardStreams(arguments.table)):
+        print(f"The stream {label} of table {arguments.table} is discarded.")
 
 
 def _throttle(arguments: argparse.Namespace) -> None:

@@ -118,6 +118,27 @@ class ThrottleTable(AdminCommand[bool], frozen=True):
         return policy_of(topology).applies_to(table)
 
 
+class DiscardStreams(AdminCommand[list[str]], frozen=True):
+    """Ends a table's disabled streams before their time, which frees their records. Returns their labels."""
+
+    table: str
+
+    async def run(self, admin: AdminConnection) -> list[str]:
+        """Remove them from the table's definition. Storage nodes trim a stream that is not listed there."""
+        labels: list[str] = []
+
+        def without_disabled(old: Table) -> Table:
+            labels[:] = [each.label for each in old.streams if each.disabled]
+            if not labels:
+                hint = " Disable its stream with UpdateTable first." if old.stream else ""
+                raise validation(f"Table {self.table} has no disabled stream.{hint}")
+            attachments = {label: each for label, each in old.stream_attachments.items() if label not in labels}
+            return replace(old, streams=(old.stream,) if old.stream else (), stream_attachments=attachments)
+
+        await _change_table(admin, self.table, without_disabled)
+        return labels
+
+
 async def _change_table(admin: AdminConnection, name: str, change: Callable[[Table], Table]) -> Table:
     """Change a table's definition by compare-and-set, and return the new one."""
     for _ in range(ATTEMPTS_MAX):

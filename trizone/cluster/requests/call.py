@@ -124,12 +124,14 @@ class Call(msgspec.Struct):
         self.operation.from_leader = bool(until)
 
 
+SHORT_OF_SPACE = "The storage nodes are short of disk space: only reads and deletes are served"
+
+
 class DiskFullError(ApiError):
     """The partition takes only reads and deletes, so the call changed nothing."""
 
     def __init__(self, detail: str) -> None:
-        short = "The storage nodes are short of disk space: only reads and deletes are served"
-        super().__init__("ServiceUnavailable", detail or short, status=503)
+        super().__init__("ServiceUnavailable", detail or SHORT_OF_SPACE, status=503)
 
 
 class TableLockedError(ApiError):

@@ -12,6 +12,7 @@ from dataclasses import dataclass, replace
 from typing import Final, Literal, TypeAlias
 
 from trizone.cluster.catalog.splits import INTERNAL_NAME
+from trizone.toolkit.client import room_status
 from trizone.toolkit.client.clock_status import describe_clocks
 from trizone.toolkit.client.problem_status import NodeProblem
 from trizone.toolkit.client.request_status import describe_failing_requests
@@ -148,6 +149,15 @@ def of_sickness(status: Status) -> Iterator[StatusFinding]:
         yield StatusFinding("warning", subject, text, remedy, "impaired" if subject in impaired else "")
 
 
+def of_room(status: Status) -> Iterator[StatusFinding]:
+    """Yield a finding for each table that fills a disk, and each node that is about to lose its room to recover."""
+    for table, text, is_refused in room_status.describe_tables(status.crowded_nodes):
+        severity: Severity = "degraded" if is_refused else "warning"
+        yield StatusFinding(severity, table, text, room_status.TABLE_REMEDY, "refused" if is_refused else "")
+    for node, text in room_status.describe_nodes(status.crowded_nodes):
+        yield StatusFinding("warning", node, text, room_status.NODE_REMEDY)
+
+
 def of_replicas(status: Status) -> Iterator[StatusFinding]:
     """Yield a finding for each process that has stopped, and each group of replicas that do not work."""
     for each in status.problems:
@@ -214,6 +224,7 @@ RULES: Final = (
     of_nodes,
     of_other_processes,
     of_sickness,
+    of_room,
     of_replicas,
     of_notices,
     of_hot_partitions,

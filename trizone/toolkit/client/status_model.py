@@ -37,6 +37,7 @@ from trizone.toolkit.client.paging_status import NoPrefetch, no_prefetch
 from trizone.toolkit.client.problem_status import NodeProblem, node_problems, replica_errors, shown_name
 from trizone.toolkit.client.recovery_status import RecoveryStatus, describe_recovery, recovery_status
 from trizone.toolkit.client.request_status import FailingRequests, failing_requests
+from trizone.toolkit.client.room_status import CrowdedNode, crowded_nodes
 from trizone.toolkit.client.sickness_status import (
     REFUSED_REMEDY,
     BrokenLink,
@@ -221,6 +222,7 @@ class Status:
     no_prefetch: NoPrefetch | None = None
     failing_requests: tuple[FailingRequests, ...] = ()
     past_events: tuple[PastEvent, ...] = ()
+    crowded_nodes: tuple[CrowdedNode, ...] = ()
 
 
 def status_of(endpoint: str, survey: Survey, launched: Sequence[ProcessRecord] = ()) -> Status:
@@ -291,6 +293,7 @@ def status_of(endpoint: str, survey: Survey, launched: Sequence[ProcessRecord] =
         catalog_problems=tuple(text for member in members.values() for text in member.catalog_problems),
         region_links=links_in_trouble(definitions),
         expiring_certificates=certificate_warnings(survey, [*reports.values(), *members.values()]),
+        crowded_nodes=crowded_nodes(reports.values(), definitions),
         shortages=shortages(reports.values()),
         slow_nodes=slow_nodes(reports.values()),
         moves=tuple(_moves(catalog, reports, (*active, *sealed))),

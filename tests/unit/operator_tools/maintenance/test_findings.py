@@ -14,6 +14,7 @@ from trizone.scenario.health import health_problem
 from trizone.toolkit.client import findings
 from trizone.toolkit.client.findings import RULES, findings_of
 from trizone.toolkit.client.request_status import FailingRequests
+from trizone.toolkit.client.room_status import CrowdedNode
 from trizone.toolkit.client.sickness_status import ImpairedNode
 from trizone.toolkit.client.status_model import ArchiveStatus, EncryptionStatus, NodeProblem, PastEvent
 
@@ -26,6 +27,7 @@ EXAMPLES = {
     findings.of_nodes: SurveyAnswers().without("a2").status(),
     findings.of_other_processes: SurveyAnswers().without("m1").status(),
     findings.of_sickness: replace(HEALTHY, impaired=(ImpairedNode("a1", "slow-disk", "", 0, "Check it."),)),
+    findings.of_room: replace(HEALTHY, crowded_nodes=(CrowdedNode("a1", 1 << 30, True, ("orders",)),)),
     findings.of_replicas: replace(HEALTHY, problems=(NodeProblem("a1", "halted", (1,), "KeyError", "Restart it."),)),
     findings.of_notices: replace(HEALTHY, node_warnings=("Two nodes have one name. Rename one.",)),
     findings.of_hot_partitions: replace(HEALTHY, partitions=(replace(HEALTHY.partitions[0], unsplittable="one key"),)),

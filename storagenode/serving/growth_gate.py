@@ -1,0 +1,76 @@
+"""Refuses the growing writes of a table that fills its partition's disks (`space/growth.py`).
+
+Clients' writes are evaluated first, so that deletes and writes that shrink an item pass, even if a router has joined
+them with others in one *group*. If a global index lags, the table is throttled instead, as in DynamoDB.
+"""
+
+from __future__ import annotations
+
+from itertools import takewhile
+from typing import Final
+
+from trizone.cluster.failures import failure_of
+from trizone.cluster.requests.kinds import kind_of
+from trizone.cluster.requests.writes import operation_of
+from trizone.cluster.wire import storage_pb2
+from trizone.dynamo.throttling import Throttle, ThrottledError
+from trizone.storagenode.connections.router_connection import Responder
+from trizone.storagenode.feeds.propagation import Propagation
+from trizone.storagenode.replicas.hosted import HostedReplica
+from trizone.storagenode.serving.parts import Defer, first_calls, responder_for_part
+from trizone.storagenode.space.admission import enlarges, grows_data
+from trizone.storagenode.space.blame import Blame
+from trizone.storagenode.state.writes.calls import WriteCall, calls_of
+
+INDEX_LAG_S: Final = 1.0
+"""An index that is this far behind counts as the reason why its table grows."""
+_PREPARES: Final = frozenset({"prepare", "prepares"})
+_OF_CLIENTS: Final = _PREPARES | {"put", "update", "writes", "batch", "transact"}
+
+
+class GrowthGate:
+    """The gate of all partitions that a node leads."""
+
+    def __init__(self, blame: Blame, indexes: Propagation) -> None:
+        self._blame = blame
+        self._indexes = indexes
+
+    def admitted_part(self, hosted: HostedReplica, responder: Responder, defer: Defer) -> Responder | None:
+        """Return the responder for the calls that may be decided now, if any. The others are answered or deferred."""
+        request, schema = responder.request, hosted.partition.schema
+        field = kind_of(request).field
+        # An index takes all changes: they free more in its table, and deletes may wait behind them.
+        if schema is None or field == "index_write" or not grows_data(request, schema):
+            return responder
+        if (refusal := self._blame.refusal(hosted, uses_ledger=field in _PREPARES)) is None:
+            return responder
+        if schema.internal or not (field in _OF_CLIENTS or field == "evaluate"):
+            responder.refuse(refusal)
+            return None
+        calls = _calls(responder)
+        passing = len(list(takewhile(lambda call: not _grows(hosted, call), calls)))
+        if passing == len(calls):
+            return responder
+        if passing and responder.count:
+            return first_calls(responder, passing, defer)
+        if field != "evaluate" and (index := self._indexes.lagging(hosted, INDEX_LAG_S)):
+            throttle = Throttle(schema.name, "Write", "KeyRangeThroughput", schema.billing == "PAY_PER_REQUEST", index)
+            responder_for_part(1, responder, defer).write(failure_of(ThrottledError(throttle)))
+        else:
+            (responder_for_part(1, responder, defer) if responder.count else responder).refuse(refusal)
+        return None
+
+
+def _calls(responder: Responder) -> list[WriteCall]:
+    request, first = responder.request, responder.first
+    if request.HasField("evaluate"):
+        return [WriteCall(0, list(map(operation_of, request.evaluate.actions)))]
+    return calls_of(request, slice(first, first + responder.count if responder.count else None))
+
+
+def _grows(hosted: HostedReplica, call: WriteCall) -> bool:
+    """Return whether a call would add to the store. Raises CorruptItem."""
+    machine = hosted.partition
+    adds_rows = machine.readers.follows or call.transaction is not None  # a change row, or a transaction's token
+    writes = (each for each in call.writes if not isinstance(each, storage_pb2.Delete))
+    return any(enlarges(machine.items.evaluate(each, brief=True), adds_rows=adds_rows) for each in writes)

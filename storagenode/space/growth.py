@@ -1,0 +1,146 @@
+"""The rule for a disk that fills: the table that grows is the one that is refused. Pure.
+
+A node keeps *room to recover*: the space that a compaction, repair or split of its largest store needs. Its disk is
+*crowded* once it comes within a margin of that room. From then on, a table that keeps growing gets a *ceiling*, and is
+*blamed* while its stores are at or above it. `room.py` measures the stores, and `blame.py` acts on the result.
+
+A table's size is that of all its rows on the node: items, indexes, and the changes that wait for any reader. Only rows
+beyond a store's *peak*, its greatest size so far, count as growth. So a store's free pages are its room, and a size
+that merely varies is no growth.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from typing import Final, NamedTuple
+
+COPIES: Final = 2
+"""A recovery writes a snapshot and a new store."""
+WORKING_SHARE: Final = 16
+WORKING_BYTES_MAX: Final = 1 << 30
+"""This part of the space that a node has or could get, but at most so much, is always left to its log."""
+MARGIN_SHARE: Final = 8
+"""The margin is the log's part again, and this part of the room to recover."""
+ALLOWANCE_SHARE: Final = 4
+"""The growing tables share this part of the margin before they are judged."""
+NOISE_BYTES: Final = 24 << 10
+"""A few pages. Less growth than this says nothing about a table."""
+STEPS_MIN: Final = 2
+"""A table is judged only after it has grown in so many measurements."""
+SLOW_FACTOR: Final = 8
+"""A table that grows this many times slower than another is not the cause."""
+LIFT_SHARE: Final = 4
+"""Ceilings stay until this part of the room to recover is free beyond the margin, so that writes do not flap."""
+
+
+class StoreSize(NamedTuple):
+    """One store of a node. The store of a global index has its base table's id."""
+
+    partition: int
+    table: int
+    file: int
+    live: int
+    owed: int = 0
+    """What its snapshot must still grow by. It is negative for one that will be deleted."""
+    is_settled: bool = True
+    """False while it is being rebuilt, when its size says nothing about its table."""
+
+
+class Budget(NamedTuple):
+    """A node's space, in bytes."""
+
+    needed: int = 0
+    """The room to recover."""
+    margin: int = 0
+    slack: int = 0
+    """What is left beyond the margin once the log is trimmed. The disk is crowded if this is negative."""
+    log_room: int = 0
+    """How much the log's full segments may take."""
+
+
+class Ceiling(NamedTuple):
+    """The size from which a table is blamed, and the bytes per second at which it grew there."""
+
+    size: int
+    rate: float
+
+
+def budget_of(stores: Sequence[StoreSize], *, free: int, log: int, keeps_room: bool = True) -> Budget:
+    """Return the budget, given the bytes that are `free` above the last reserve, and those of the log's full segments.
+
+    The log yields before a table is refused, so it counts as room. It may take half of what the disk can spare.
+    """
+    needed = COPIES * max((each.live for each in stores), default=0) + sum(each.owed for each in stores)
+    needed = max(needed, 0) if keeps_room else 0
+    working = min(max(free + log + sum(each.file for each in stores), 0) // WORKING_SHARE, WORKING_BYTES_MAX)
+    margin, spare = working + needed // MARGIN_SHARE, free + log - needed
+    return Budget(needed, margin, spare - working - margin, max(working, spare // 2))
+
+
+@dataclass(slots=True)
+class _Stint:
+    """A table's growth on a crowded disk, since it began or was last judged."""
+
+    since: float
+    grown: int = 0
+    steps: int = 0
+
+
+class GrowthJudge:
+    """Follows the measurements of one node. `ceilings` and `blamed` have table ids."""
+
+    def __init__(self, ceilings: Mapping[int, Ceiling]) -> None:
+        self.ceilings = dict(ceilings)
+        self.blamed = frozenset(ceilings)
+        self._peaks: dict[int, int] = {}  # by partition
+        self._stints: dict[int, _Stint] = {}
+
+    def observe(self, stores: Sequence[StoreSize], budget: Budget, since: float, now: float) -> None:
+        """Take a measurement. Any growth has happened between the times `since` and `now`."""
+        sizes: Counter[int] = Counter()
+        for each in stores:
+            sizes[each.table] += each.live
+        unsettled = {each.table for each in stores if not each.is_settled}
+        grown = self._growth(stores)
+        has_room = budget.slack >= budget.needed // LIFT_SHARE and unsettled.isdisjoint(self.ceilings)
+        self.ceilings = {table: each for table, each in self.ceilings.items() if table in sizes and not has_room}
+        self._stints = {table: each for table, each in self._stints.items() if table in sizes and budget.slack < 0}
+        if budget.slack < 0 and grown:
+            for table in grown.keys() - self.ceilings.keys():
+                stint = self._stints.setdefault(table, _Stint(since))
+                stint.grown, stint.steps = stint.grown + grown[table], stint.steps + 1
+            self._judge(sizes, budget, now)
+        stays = self.blamed & unsettled
+        self.blamed = frozenset(
+            table for table, ceiling in self.ceilings.items() if sizes[table] >= ceiling.size or table in stays
+        )
+
+    def _growth(self, stores: Sequence[StoreSize]) -> Counter[int]:
+        """Return by how much each table's stores have passed their peaks. A compaction lowers a peak."""
+        before, self._peaks, grown = self._peaks, {}, Counter[int]()
+        for each in stores:
+            if each.is_settled:
+                peak = min(before.get(each.partition, each.live), each.file)
+                self._peaks[each.partition] = max(peak, each.live)
+                if each.live > peak:
+                    grown[each.table] += each.live - peak
+        return grown
+
+    def _judge(self, sizes: Mapping[int, int], budget: Budget, now: float) -> None:
+        """Give a ceiling to each table that has used up its allowance, unless it is slow.
+
+        It is slow beside another growing table, or if all of those together are slow beside each that has a ceiling.
+        """
+        stints = self._stints
+        rates = {table: each.grown / (now - each.since) for table, each in stints.items() if now > each.since}
+        fastest = max((rate for table, rate in rates.items() if stints[table].grown >= NOISE_BYTES), default=0.0)
+        is_fast = sum(rates.values()) * SLOW_FACTOR >= min((each.rate for each in self.ceilings.values()), default=0.0)
+        allowance = max(NOISE_BYTES, budget.margin // (ALLOWANCE_SHARE * max(len(rates), 1)))
+        for table, rate in rates.items():
+            if (stint := stints[table]).grown >= allowance and stint.steps >= STEPS_MIN:
+                del stints[table]
+                if is_fast and rate * SLOW_FACTOR >= fastest:
+                    # A little below its size, so that rows which expire by themselves do not end the refusal.
+                    self.ceilings[table] = Ceiling(sizes[table] - min(stint.grown, sizes[table] // 4), rate)
