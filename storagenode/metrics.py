@@ -55,7 +55,7 @@ class StorageNodeMetrics(Collector):
         yield _gauge("trash_bytes", "Bytes of the stores of dropped replicas.", node.space.trash_bytes)
         yield _gauge("disk_short_of_space", "1 while growing writes are refused.", int(node.short_of_space))
         yield _gauge("room_to_recover_bytes", "Free bytes that a repair or split needs.", node.space.budget.needed)
-        yield _gauge("blamed_tables", "Tables that fill this disk, and may be refused.", len(node.peers.blamed))
+        yield _gauge("blamed_tables", "Tables that fill this disk, and may be refused.", len(node.peers.blamed.own))
         yield _gauge("incarnation", "How often the node has started.", node.identity.incarnation)
         unconfirmed = sum(not node.peers.admits(hosted) for hosted in replicas)
         yield _gauge("replicas_in_roll_call", "Replicas that wait for their peers after a start.", unconfirmed)

@@ -69,8 +69,10 @@ from trizone.storagenode.endpoints import Endpoints
 from trizone.storagenode.events import NodeEvents
 from trizone.storagenode.feeds.archive_feed import ArchiveFeeds
 from trizone.storagenode.feeds.feeds import Feeds
+from trizone.storagenode.impairment.blame import Blame
 from trizone.storagenode.impairment.meter import Meter
 from trizone.storagenode.impairment.monitor import ImpairmentMonitor
+from trizone.storagenode.impairment.room import RecoveryRoom
 from trizone.storagenode.impairment.space_pressure import Pressure
 from trizone.storagenode.log.damaged_segments import DamagedSegments
 from trizone.storagenode.log.reader import EntryReader
@@ -107,10 +109,8 @@ from trizone.storagenode.serving.vector_searches import VectorSearches
 from trizone.storagenode.serving.writes import WriteHandler
 from trizone.storagenode.snapshots.snapshots import Snapshots
 from trizone.storagenode.snapshots.source import METHOD as SNAPSHOT_METHOD
-from trizone.storagenode.space.blame import Blame
 from trizone.storagenode.space.disk_space import DiskSpace
 from trizone.storagenode.space.plain_data import PlainData
-from trizone.storagenode.space.room import RecoveryRoom
 from trizone.storagenode.splits.participants import METHOD as SPLIT_METHOD
 from trizone.storagenode.splits.splits import Splits
 from trizone.storagenode.starting import open_log, review_stores, when_there_is_room

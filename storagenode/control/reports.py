@@ -140,7 +140,7 @@ class Reports:
         step = min(DISK_STEP, self._volume.size // 100) or DISK_STEP  # the size is 0 before the first report
         disk = space.free // step, space.trash_bytes // step, space.short, self._is_encrypted()
         impairment = self._peers.vitals.report
-        health = impairment.reason, impairment.hung_s, self._copies(), space.is_crowded, self._peers.blamed
+        health = impairment.reason, impairment.hung_s, self._copies(), space.is_crowded, self._peers.blamed.own
         return NodeState((self._catalog.topology.at, self._catalog.gap, disk, health, self._dropped()), replicas)
 
     def sign_of_life(self) -> node_pb2.Report:

@@ -22,11 +22,11 @@ from trizone.storagenode.connections.router_connection import Responder
 from trizone.storagenode.core.load_level import NodeJob
 from trizone.storagenode.feeds.feed import Consumer, Feed
 from trizone.storagenode.feeds.reader_loop import ReaderLoop
+from trizone.storagenode.impairment.blame import Blame
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.replicas.remote_copies import RemoteCopies
 from trizone.storagenode.replicas.verified_copy import source_of
-from trizone.storagenode.space.blame import Blame
 from trizone.storagenode.state.changes.archive_reads import (
     SLICE_BYTES,
     SLICE_ITEMS,

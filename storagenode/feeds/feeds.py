@@ -22,8 +22,8 @@ from trizone.storagenode.feeds.reader_loop import ReaderLoop
 from trizone.storagenode.feeds.regions import Regions
 from trizone.storagenode.feeds.shard_rollover import ShardRollover
 from trizone.storagenode.feeds.stream_trimming import open_trimming
+from trizone.storagenode.impairment.blame import Blame
 from trizone.storagenode.replicas.node_parts import NodeParts
-from trizone.storagenode.space.blame import Blame
 from trizone.storagenode.state.changes.readers import STREAM
 from trizone.storagenode.upkeep.stale_items import StaleItemGuard
 

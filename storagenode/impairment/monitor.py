@@ -26,11 +26,11 @@ from trizone.storagenode.impairment.evacuation import Evacuation
 from trizone.storagenode.impairment.judge import Examination, Judge
 from trizone.storagenode.impairment.link_survey import LinkSurvey
 from trizone.storagenode.impairment.meter import Meter
+from trizone.storagenode.impairment.room import RecoveryRoom
 from trizone.storagenode.impairment.shortage import WINDOW_S, ResourceTotals, shortage_between
 from trizone.storagenode.impairment.signs import FLOORS, PeerState, Signs
 from trizone.storagenode.impairment.space_pressure import Pressure
 from trizone.storagenode.replicas.node_parts import NodeParts
-from trizone.storagenode.space.room import RecoveryRoom
 
 CHECK_INTERVAL_S: Final = 0.25
 """Between two measurements of the free space."""

@@ -42,7 +42,7 @@ class Pressure:
             or self._flusher.short_of_space
             or self._log.size > self._space.log_bound
             or self._peers.short_nodes
-            or self._peers.blamed_by
+            or self._peers.blamed.by_node
         )
 
     def refusal(self, hosted: HostedReplica, *, grows: bool) -> Refusal | None:

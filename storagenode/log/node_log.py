@@ -177,6 +177,14 @@ class NodeLog:
         opened.last = entries[-1].position
         self._waiting.add(data, (partition, entries))
 
+    def rewrite_entries(self, partition: int, entries: Sequence[Entry]) -> None:
+        """Queue a partition's last entries again, unchanged, so that the segments that hold them now can be trimmed.
+
+        They go into one frame whatever their size, since the first of them voids all later ones.
+        """
+        assert entries[-1].position == self._opened[partition].last, "no entry is lost"
+        self._waiting.add(frame_entries(partition, entries), (partition, entries))
+
     def append_hard_state(self, partition: int, state: HardState) -> None:
         """Queue the latest epoch and vote. Raises KeyError for a partition that was not opened."""
         opened = self._opened[partition]

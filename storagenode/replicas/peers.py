@@ -40,6 +40,7 @@ from trizone.replication.roll_call import RollCall, run_of
 from trizone.replication.timing import Timing
 from trizone.storagenode.core.identity import Identity
 from trizone.storagenode.replicas.appends import append_from_wire
+from trizone.storagenode.replicas.blamed_tables import BlamedTables
 from trizone.storagenode.replicas.cold_commits import ColdCommits
 from trizone.storagenode.replicas.directory import ReplicaDirectory
 from trizone.storagenode.replicas.fetcher import EntryFetcher
@@ -50,7 +51,6 @@ from trizone.storagenode.replicas.vitals import NodeVitals
 INCARNATION_SHIFT = 32
 """Beat numbers start at the incarnation shifted by this, so that they rise across restarts."""
 GREET_INTERVAL_S = 0.5
-BLAME_INTERVAL_S = 2.0
 EARLY_VOTES_MAX, EARLY_VOTES_PER_PARTITION = 1024, 8
 """Limits on what is kept for replicas that are not open yet: partitions, and messages for each."""
 
@@ -128,7 +128,7 @@ class Peers:
         self._cold_commits = cold_commits
         self._attester, self._roll_call = attester, attester.roll_call
         self._sent_flushes: dict[int, int] = {}  # the count of flushes in the last frame, by node
-        self._greet_at = self._blame_at = NEVER
+        self._greet_at = NEVER
         self.has_control_lanes = has_control_lanes
         """Returns whether the cluster's feature level allows control lanes. The links call it."""
         self.leads: dict[int, LeaderBeats] = {}
@@ -139,9 +139,6 @@ class Peers:
         """What this node's frames say about its disk."""
         self.short_nodes: set[int] = set()
         """The peers whose last frame said that their disk is short of space."""
-        self.blamed_by: dict[int, frozenset[int]] = {}
-        """The tables that fill a node's disk (`space/growth.py`), for each node that has any, including this one."""
-        self.blame_changes = 0
         self.lost: set[int] = set()
         """The nodes that a recovery has given up. A frozen one may wake with its streams still open."""
         self.vitals = NodeVitals()
@@ -156,6 +153,7 @@ class Peers:
         self._places: dict[int, NodePlace] = {}  # the addresses of all known nodes
         self._met: set[int] = set()  # the nodes that need a link
         self.links: dict[int, PeerLink] = {}
+        self.blamed = BlamedTables(identity.node, self.links)
         self._link_tasks: dict[int, asyncio.Task[None]] = {}
         self._incarnations: dict[int, int] = {}  # the newest known incarnation, by node
         # By node: the incarnation to which frames are addressed. A new connection clears it, and any then accepts them.
@@ -201,7 +199,7 @@ class Peers:
     def _disconnect(self, node: int) -> None:
         self.links.pop(node, None)
         self.short_nodes.discard(node)
-        self._note_blamed(node, frozenset())
+        self.blamed.note(node)
         self.vitals.catalogs.forget(node)
         if (task := self._link_tasks.pop(node, None)) is not None:
             task.cancel()
@@ -230,26 +228,6 @@ class Peers:
         place = self._places.get(node)
         return None if place is None else place.address
 
-    @property
-    def blamed(self) -> frozenset[int]:
-        """The tables that fill this node's disk."""
-        return self.blamed_by.get(self._identity.node, frozenset())
-
-    def tell_blamed(self, tables: frozenset[int]) -> None:
-        """Set `blamed`, and send it to every peer."""
-        self._note_blamed(self._identity.node, tables)
-        for link in self.links.values():
-            self._send_blamed(link)
-
-    def _send_blamed(self, link: PeerLink) -> None:
-        link.tell_blamed(replication_pb2.Blamed(tables=sorted(self.blamed)))
-
-    def _note_blamed(self, node: int, tables: frozenset[int]) -> None:
-        if tables != self.blamed_by.pop(node, frozenset()):
-            self.blame_changes += 1
-        if tables:
-            self.blamed_by[node] = tables
-
     # --- what this node leads and follows ---
 
     def beat(self) -> None:
@@ -258,9 +236,8 @@ class Peers:
         stalled = self.lateness.stalled(now)
         for link in self.links.values():
             link.beat(stalled)
-        if self.blame_changes and now >= self._blame_at:  # a frame may be dropped, or overtaken on another lane
-            self._blame_at = now + BLAME_INTERVAL_S
-            self.tell_blamed(self.blamed)
+        if self.blamed.has_told:
+            self.blamed.repeat(now)
         if now >= self._greet_at or self._roll_call.is_waiting:
             self._greet_at = now + GREET_INTERVAL_S
             self.vitals.has_spare_cpu = self._cpu().has_headroom and not self.vitals.report.reason
@@ -318,8 +295,8 @@ class Peers:
             return False
         if frame.from_node not in self._met:  # its catalog or its log is ahead
             self.meet(frame.from_node)
-        if self.blamed_by and frame.from_incarnation > self._incarnations.get(frame.from_node, 0):
-            self._note_blamed(frame.from_node, frozenset())  # a new run says so again
+        if self.blamed.by_node and frame.from_incarnation > self._incarnations.get(frame.from_node, 0):
+            self.blamed.note(frame.from_node)  # a new run says so again
         self._incarnations[frame.from_node] = self._to_incarnations[frame.from_node] = frame.from_incarnation
         if frame.short_of_space:
             self.short_nodes.add(frame.from_node)
@@ -344,8 +321,8 @@ class Peers:
         self._to_incarnations.pop(link.node, None)
         self._sent_flushes.pop(link.node, None)
         self._greet(link)
-        if self.blame_changes:
-            self._send_blamed(link)
+        if self.blamed.has_told:
+            self.blamed.send(link)
 
     def lane_changed(self, link: PeerLink) -> None:
         """Probe every follower on that node again: after a reconnect, unacknowledged entries count as lost."""
@@ -381,7 +358,7 @@ class Peers:
                     self._take_votes(frame.votes, frame.from_node)
                     await asyncio.sleep(0)  # more frames may be buffered
                 elif content == "blamed":
-                    self._note_blamed(frame.from_node, frozenset(frame.blamed.tables))
+                    self.blamed.note(frame.from_node, frozenset(frame.blamed.tables))
                 elif self._roll_call.has_retired(frame.from_node, run_of(frame.stamp)):
                     return  # its next stream is refused, with the reason
                 elif frame.roll_call and self._is_addressed(frame):  # a refused node must learn why

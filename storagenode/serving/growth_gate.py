@@ -16,10 +16,10 @@ from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.throttling import Throttle, ThrottledError
 from trizone.storagenode.connections.router_connection import Responder
 from trizone.storagenode.feeds.propagation import Propagation
+from trizone.storagenode.impairment.blame import Blame
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.serving.parts import Defer, first_calls, responder_for_part
 from trizone.storagenode.space.admission import enlarges, grows_data
-from trizone.storagenode.space.blame import Blame
 from trizone.storagenode.state.writes.calls import WriteCall, calls_of
 
 INDEX_LAG_S: Final = 1.0

@@ -20,6 +20,7 @@ from trizone.cluster.runtime.waiting import wait_at_most
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.replicas.states import StorePurpose
+from trizone.storagenode.snapshots.carrying import EntryCarrier
 from trizone.storagenode.snapshots.compactor import Compactor
 from trizone.storagenode.snapshots.copier import SnapshotCopier
 from trizone.storagenode.snapshots.slowest import SlowestReplicas
@@ -71,6 +72,7 @@ class SnapshotKeeper:
         self._is_rebuilding_peer = False  # whether a follower waited for a snapshot at the last poll
         self._compactor = Compactor(parts, copier, lambda hosted: self._rests(hosted) and not self._is_rebuilding_peer)
         self._grown_at: dict[int, tuple[int, float]] = parts.replicas.notes()  # its last position, and since when
+        self._carrier = EntryCarrier(parts)
         self._was_asked = asyncio.Event()
         self._taken = asyncio.Event()
 
@@ -120,6 +122,8 @@ class SnapshotKeeper:
                 await self._take(paying.popleft())
             self._trimmer.trim()
             self._poll_followers()
+        if self._trimmer.fullness() > KEEP_FOR_ALL and await self._carrier.carry():
+            self._trimmer.trim()
         segment = self._log.current_segment
         await self._compactor.compact(until=lambda: self._was_asked.is_set() or self._log.current_segment > segment)
 

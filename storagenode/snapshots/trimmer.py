@@ -24,6 +24,7 @@ from trizone.storagenode.snapshots.trimming import (
     adapted_bound,
     first_needed,
 )
+from trizone.storagenode.space.growth import COPIES
 from trizone.storagenode.storage.custody import is_relied_on
 
 LIVE_TIMEOUT_S: Final = 5.0
@@ -91,7 +92,8 @@ class LogTrimmer:
             large = [stored.pop(hosted) for hosted in list(stored) if is_relied_on(hosted.store)]
             largest = max(large, default=0)  # only its rebuild or compaction needs a long log
             space = self._space
-            spare = space.free + space.trash_bytes - self._settings.disk_reserve_bytes - space.budget.needed
+            needed = max(space.budget.needed, COPIES * max(largest, *stored.values(), 0))  # the budget may be old
+            spare = space.free + space.trash_bytes - self._settings.disk_reserve_bytes - needed
             self._adapt_bound(space.log_bound, sum(stored.values()) + largest, spare)
         self._release_log_replica_entries()
         self.trim()

@@ -20,7 +20,7 @@ from trizone.cluster.runtime.disk import Disk, Volume
 from trizone.cluster.runtime.executor import BlockingExecutor
 from trizone.cluster.settings import FIRST_LOG_SEGMENT_BYTES, StorageNodeSettings
 from trizone.storagenode.core.store_errors import is_out_of_space
-from trizone.storagenode.space.growth import Budget
+from trizone.storagenode.space.growth import DiskBudget
 from trizone.storagenode.storage.store import Stores
 
 AMPLE_BYTES: Final = 1 << 30
@@ -46,8 +46,8 @@ class DiskSpace:
         self.treat_as_full = False  # by an injected fault
         self.log_bound = settings.log_bytes_max
         """The log's size above which growing writes are refused. The log's trimmer adapts it to the data."""
-        self.budget = Budget()
-        """As of the last measurement of the stores (`room.py`)."""
+        self.budget = DiskBudget()
+        """As of the last measurement of the stores (`impairment/room.py`)."""
         self.log_yields = False
         """Whether the log takes more than its part of the budget, and must keep only what the replicas need."""
         first_size = node_ballast_bytes(settings.log_segment_bytes, FIRST_LOG_SEGMENT_BYTES)

@@ -2,7 +2,7 @@
 
 A node keeps *room to recover*: the space that a compaction, repair or split of its largest store needs. Its disk is
 *crowded* once it comes within a margin of that room. From then on, a table that keeps growing gets a *ceiling*, and is
-*blamed* while its stores are at or above it. `room.py` measures the stores, and `blame.py` acts on the result.
+*blamed* while its stores are at or above it. `impairment/room.py` measures, and `impairment/blame.py` acts.
 
 A table's size is that of all its rows on the node: items, indexes, and the changes that wait for any reader. Only rows
 beyond a store's *peak*, its greatest size so far, count as growth. So a store's free pages are its room, and a size
@@ -48,7 +48,7 @@ class StoreSize(NamedTuple):
     """False while it is being rebuilt, when its size says nothing about its table."""
 
 
-class Budget(NamedTuple):
+class DiskBudget(NamedTuple):
     """A node's space, in bytes."""
 
     needed: int = 0
@@ -67,7 +67,7 @@ class Ceiling(NamedTuple):
     rate: float
 
 
-def budget_of(stores: Sequence[StoreSize], *, free: int, log: int, keeps_room: bool = True) -> Budget:
+def budget_of(stores: Sequence[StoreSize], *, free: int, log: int, keeps_room: bool = True) -> DiskBudget:
     """Return the budget, given the bytes that are `free` above the last reserve, and those of the log's full segments.
 
     The log yields before a table is refused, so it counts as room. It may take half of what the disk can spare.
@@ -76,7 +76,7 @@ def budget_of(stores: Sequence[StoreSize], *, free: int, log: int, keeps_room: b
     needed = max(needed, 0) if keeps_room else 0
     working = min(max(free + log + sum(each.file for each in stores), 0) // WORKING_SHARE, WORKING_BYTES_MAX)
     margin, spare = working + needed // MARGIN_SHARE, free + log - needed
-    return Budget(needed, margin, spare - working - margin, max(working, spare // 2))
+    return DiskBudget(needed, margin, spare - working - margin, max(working, spare // 2))
 
 
 @dataclass(slots=True)
@@ -97,7 +97,7 @@ class GrowthJudge:
         self._peaks: dict[int, int] = {}  # by partition
         self._stints: dict[int, _Stint] = {}
 
-    def observe(self, stores: Sequence[StoreSize], budget: Budget, since: float, now: float) -> None:
+    def observe(self, stores: Sequence[StoreSize], budget: DiskBudget, since: float, now: float) -> None:
         """Take a measurement. Any growth has happened between the times `since` and `now`."""
         sizes: Counter[int] = Counter()
         for each in stores:
@@ -128,7 +128,7 @@ class GrowthJudge:
                     grown[each.table] += each.live - peak
         return grown
 
-    def _judge(self, sizes: Mapping[int, int], budget: Budget, now: float) -> None:
+    def _judge(self, sizes: Mapping[int, int], budget: DiskBudget, now: float) -> None:
         """Give a ceiling to each table that has used up its allowance, unless it is slow.
 
         It is slow beside another growing table, or if all of those together are slow beside each that has a ceiling.

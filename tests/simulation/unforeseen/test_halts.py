@@ -95,6 +95,24 @@ def test_the_log_is_trimmed_past_a_halted_partition_which_keeps_its_entries_over
 
 
 @pytest.mark.rotating
+@pytest.mark.parametrize("large_store_bytes", [1 << 30, 1], ids=["small", "large"])
+def test_a_halted_partition_whose_stores_take_nothing_does_not_pin_the_log_and_loses_no_entry(large_store_bytes):
+    async def story(bed):
+        await bed.put(*"abc", padding={"S": "x" * 10_000})
+        bed.plant(*BUGS["in every write of its bytes"])
+        await bed.put(POISON)
+        assert await until(lambda: all(each.is_halted and each.replica.lacks_state for each in bed.replicas()), 10)
+        for power_lost in (True, False):
+            await bed.fill_log_twice()
+            await bed.restart(power_lost=power_lost)
+        bed.mend()
+        await bed.restart(power_lost=True)
+        await bed.comes_to_hold({"first", *"abc", POISON}, ConsistentRead=True)
+
+    run_planted(story, in_memory=False, large_store_bytes=large_store_bytes)
+
+
+@pytest.mark.rotating
 @pytest.mark.parametrize(
     ("role", "bug"),
     [("leader", "before the write"), ("follower", "after the write"), ("leader", "in every write of its bytes")],

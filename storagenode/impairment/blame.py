@@ -1,4 +1,4 @@
-"""What a partition's leader does about the tables that nodes blame for their crowded disks (`growth.py`).
+"""What a partition's leader does about the tables that nodes blame for their crowded disks (`space/growth.py`).
 
 A table is *stopped* in a partition if the nodes that do not blame it are no majority, there or in a partition of one of
 its global indexes. It then takes no growing writes. Only a blamed table gives up a *backlog*: the changes that wait for
@@ -27,7 +27,7 @@ class Blame:
 
     def __init__(self, parts: NodeParts) -> None:
         self._peers = parts.peers
-        self._by_node = parts.peers.blamed_by
+        self._by_node = parts.peers.blamed.by_node
         self._space = parts.space
         self._topology = parts.topology
         self._seen: tuple[Topology, int] | None = None  # the catalog and the verdicts that `_indexes` rests on
@@ -82,8 +82,8 @@ class Blame:
         if not tables:
             return []
         topology = self._topology()
-        if self._seen is None or self._seen[0] is not topology or self._seen[1] != self._peers.blame_changes:
-            self._seen, self._indexes = (topology, self._peers.blame_changes), {}
+        if self._seen is None or self._seen[0] is not topology or self._seen[1] != self._peers.blamed.changes:
+            self._seen, self._indexes = (topology, self._peers.blamed.changes), {}
         if owner not in self._indexes:
             self._indexes[owner] = []
             for partition in (each for table in tables for each in topology.partitions_of(table)):

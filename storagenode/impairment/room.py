@@ -1,4 +1,4 @@
-"""Measures a node's stores for the rule in `growth.py`, remembers its verdict, and tells the node's peers.
+"""Measures a node's stores for the rule in `space/growth.py`, remembers its verdict, and tells the node's peers.
 
 The *room to recover* is what a compaction, repair or split of the largest store needs. A node *enforces* it only once
 it has had it, so that an upgrade refuses nothing. The file `room` marks that, and holds the tables' *ceilings*: the
@@ -107,9 +107,9 @@ class RecoveryRoom:
         """Tell the peers which tables are blamed, if that has changed."""
         parts, topology = self._parts, self._parts.topology()
         blamed = self._judge.blamed if self._is_enforced else frozenset()
-        if blamed == (before := parts.peers.blamed):
+        if blamed == (before := parts.peers.blamed.own):
             return
-        parts.peers.tell_blamed(blamed)
+        parts.peers.blamed.tell(blamed)
         for id_ in sorted(blamed - before):
             table = topology.table(id_)
             _log.warning("table %s fills the disk of %s", table.name if table else id_, parts.settings.data)
@@ -135,7 +135,7 @@ class RecoveryRoom:
 
     def report(self) -> node_pb2.RoomReport | None:
         """Return what auto-admin and the status need to know, or None if all is well."""
-        space, blamed = self._parts.space, self._parts.peers.blamed
+        space, blamed = self._parts.space, self._parts.peers.blamed.own
         if not (self._parts.settings.keep_room_to_recover and (space.is_crowded or blamed)):
             return None
         needed = space.budget.needed + space.budget.margin
