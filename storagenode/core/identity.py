@@ -59,6 +59,8 @@ class Identity(msgspec.Struct, frozen=True, omit_defaults=True):
     """How often an operator has let the node go on after it lost data."""
     keeps_checkpoints: bool = False
     """Whether the release that ran last kept the stores' checkpoints valid. Older ones drop this field at start."""
+    began_with_room: bool = False
+    """Whether the node has kept room to recover since it was empty (`impairment/room.py`)."""
     lease: float = DEFAULT_LEASE
     """The lease that this incarnation promises to leaders."""
 
@@ -133,7 +135,7 @@ def start_identity(
                 f"{directory} holds {others[0]!r} but no {FILE_NAME}: it is not a storage node's data directory, "
                 "or its identity was lost; start on an empty directory to join as a new node."
             )
-        identity = Identity(cluster_id, random_id(random), 1)
+        identity = Identity(cluster_id, random_id(random), 1, began_with_room=True)
     else:
         identity = _next(directory, content, cluster_id)
         if not identity.keeps_checkpoints:

@@ -46,7 +46,8 @@ STALLED_S: Final = 30.0
 """Changes that have waited this long count as a backlog."""
 MEASURED_ROWS: Final = 1_000
 MEASURED_BYTES: Final = 1 << 20
-YIELDED_BYTES_MIN: Final = 256 << 10
+TINY_SHARE: Final = 8
+"""A backlog is tiny below `MEASURED_BYTES` and this part of its store."""
 CHECKPOINT_S: Final = 1.0
 COPY_IDLE_S: Final = 3600.0
 """A copy counts as abandoned after this time. It is long, because the archiver takes all its tables in turns."""
@@ -110,7 +111,8 @@ class ArchiveFeeds:
 
         It must if its table fills a disk, unless it is tiny. Over the node's limit, the table with the most goes first.
         """
-        if self.backlogs[feed] >= YIELDED_BYTES_MIN and self._blame.must_yield(feed.hosted):
+        is_tiny = self.backlogs[feed] < min(MEASURED_BYTES, feed.hosted.store.space().live // TINY_SHARE)
+        if not is_tiny and self._blame.must_yield(feed.hosted):
             return True
         if sum(self.backlogs.values()) <= self._settings.archive_backlog_bytes:
             return False

@@ -1,8 +1,8 @@
 """Measures a node's stores for the rule in `space/growth.py`, remembers its verdict, and tells the node's peers.
 
 The *room to recover* is what a compaction, repair or split of the largest store needs. A node *enforces* it only once
-it has had it, so that an upgrade refuses nothing. The file `room` marks that, and holds the tables' *ceilings*: the
-sizes from which they are *blamed* for a crowded disk.
+it has had it, so that an upgrade refuses nothing. A new node has it from the start, and any other then writes the
+file `room`. That also holds the tables' *ceilings*: the sizes from which they are *blamed* for a crowded disk.
 
 The stores are measured when a good part of the slack may be gone, so a disk with ample space costs nothing.
 """
@@ -48,7 +48,9 @@ class RecoveryRoom:
         self._disk = disk
         self._report_soon = report_soon
         self._saved = _load(disk, parts.settings.data)
-        self._has_had_room = self._saved is not None or parts.identity.incarnation == 1
+        if self._saved is None and parts.identity.began_with_room:
+            self._saved = {}
+        self._has_had_room = self._saved is not None
         self._judge = GrowthJudge(self._saved or {})
         self._is_saving = False
         self._is_in_doubt = True  # whether the last measurement may be outdated even without writes
@@ -143,7 +145,7 @@ class RecoveryRoom:
 
 
 def _load(disk: Disk, folder: str) -> dict[int, Ceiling] | None:
-    """Return the saved ceilings, or None if the node has never had its room. A damaged file has no ceilings."""
+    """Return the saved ceilings, or None without the file. A damaged file has no ceilings."""
     if not disk.exists(f"{folder}/{FILE_NAME}"):
         return None
     with suppress(OSError, msgspec.DecodeError):
