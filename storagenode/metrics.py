@@ -10,6 +10,7 @@ from prometheus_client.registry import Collector
 
 from trizone.cluster.replica_problems import ReplicaProblem
 from trizone.storagenode.control.replica_reports import problem_of
+from trizone.storagenode.disk_metrics import disk_metrics
 from trizone.storagenode.feeds.propagation import IndexLag
 from trizone.storagenode.impairment_metrics import impairment_metrics
 from trizone.storagenode.node import StorageNode
@@ -70,6 +71,7 @@ class StorageNodeMetrics(Collector):
         yield from _snapshot_metrics(node)
         yield from replica_metrics(node)
         yield from table_metrics(node)
+        yield from disk_metrics(node.disk_meter.latest)
         yield from impairment_metrics(node)
         yield from paging_metrics(node)
         yield _counter("snapshots_taken", "Snapshots taken.", node.snapshots.copier.taken)

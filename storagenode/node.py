@@ -28,6 +28,7 @@ from trizone.cluster.blocks.store_checks import VERIFY_METHOD
 from trizone.cluster.catalog.history import fork_problem
 from trizone.cluster.catalog.topology import NodePlace, Topology
 from trizone.cluster.clients.admin import AdminClient
+from trizone.cluster.disk_use import METHOD as DISK_USE_METHOD
 from trizone.cluster.features import Feature
 from trizone.cluster.flush_counts import CONTRADICTED, Attester, FlushCounts
 from trizone.cluster.identity.checked_transport import CheckedTransport
@@ -122,6 +123,7 @@ from trizone.storagenode.storage.custody import Custody, forget_checkpoints
 from trizone.storagenode.storage.large_stores import LargeStores
 from trizone.storagenode.storage.paging.fetcher import PageFetcher
 from trizone.storagenode.storage.snapshot_folder import SnapshotFolder
+from trizone.storagenode.upkeep.disk_meter import DiskMeter
 from trizone.storagenode.upkeep.encrypting import Encrypting
 from trizone.storagenode.upkeep.load_checks import LoadChecks
 from trizone.storagenode.upkeep.scrub import METHOD as SUMS_METHOD
@@ -189,6 +191,7 @@ class StorageNode:
                 CLAIM_METHOD: guard.clones.answer_claim,
                 "Node/Catalog": self._endpoints.answer_catalog,
                 "Node/Status": self._endpoints.answer_status,
+                DISK_USE_METHOD: self.disk_meter.serve,
                 NODE_PROBE: self.monitor.link_survey.serve,
                 TIME_METHOD: self.time_keeper.serve,
                 SNAPSHOT_METHOD: self.snapshots.source.serve,
@@ -433,6 +436,7 @@ class StorageNode:
         self.snapshots = Snapshots(parts)
         self.upkeep = NodeUpkeep(parts, self.snapshots, self.calls, self._seams.disk, self._seams.checkpoints)
         self.load_checks = LoadChecks(parts)
+        self.disk_meter = DiskMeter(parts, self._seams.list_sizes)
         seams = self._seams
         scratch = Scratch(seams.disk, settings.data, parts.executor, seams.random, settings.disk_reserve_bytes)
         self.room, self.blame = RecoveryRoom(parts, seams.disk, self.report_soon), Blame(parts)

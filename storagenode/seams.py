@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 
 from trizone.cluster.encryption.key_ring import KeyRing
@@ -65,3 +65,5 @@ class Seams:
     """Returns the certificates of the process whose renewal is due."""
     needs_mincore: bool = False
     """Whether a filter of system calls keeps the process from fetching pages."""
+    list_sizes: Callable[[str], Mapping[str, int]] | None = None
+    """Returns the bytes on disk of all that a folder holds, by relative path. With None, the disk use is unknown."""

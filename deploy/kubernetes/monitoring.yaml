@@ -365,6 +365,21 @@ spec:
           annotations:
             summary: "{{ with $labels.region }}{{ . }}: {{ end }}The disk of {{ $labels.name }} is nearly full, or will be within four hours"
             runbook_url: '{{ or $externalLabels.runbook "docs/using/alerts.md" }}#trizonedisknearlyfull'
+        # The table is looked up for the summary. As a label, each change of it would begin the alert again.
+        - alert: TrizoneDiskFillsWithinADay
+          expr: >-
+            (predict_linear(trizone_storagenode_disk_free_bytes[1h], 24 * 3600) < 0
+            and predict_linear(trizone_storagenode_disk_free_bytes[15m], 24 * 3600) < 0
+            and predict_linear(trizone_storagenode_disk_free_bytes[15m] offset 30m, 24 * 3600) < 0)
+            * on (instance) group_left (region, zone, name) instance:trizone:name
+          for: 15m
+          labels: { severity: ticket }
+          annotations:
+            summary: >-
+              {{ with $labels.region }}{{ . }}: {{ end }}The disk of {{ $labels.name }} will be full within a day
+              {{- with printf "topk(1, deriv(trizone_storagenode_table_stored_bytes{instance=%q}[1h]) * 3600 > 0)" $labels.instance | query }};
+              table {{ . | first | label "table" }} grows fastest, by {{ . | first | value | humanize }}B an hour{{ end }}
+            runbook_url: '{{ or $externalLabels.runbook "docs/using/alerts.md" }}#trizonediskfillswithinaday'
         - alert: TrizoneWritesRefused
           expr: >-
             (trizone_storagenode_disk_short_of_space == 1)

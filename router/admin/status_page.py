@@ -13,6 +13,7 @@ import msgspec
 
 from trizone.api.http.messages import HttpRequest
 from trizone.cluster.clients.survey import (
+    DISK_PATH,
     PATH,
     QUICK_PATH,
     QUICK_TIMEOUT_S,
@@ -20,6 +21,7 @@ from trizone.cluster.clients.survey import (
     TIMEOUT_S,
     ReplicatorSurvey,
     Survey,
+    add_disk_use,
     survey_replicators,
     take_survey,
 )
@@ -63,10 +65,18 @@ def status_routes(
             await asyncio.sleep(0)
         return survey
 
+    async def disks() -> Survey:
+        return await add_disk_use(await cluster(), transport, settings.cluster_id)
+
     async def regions() -> ReplicatorSurvey:
         return await survey_replicators(transport, settings.cluster_id, settings.region, settings.replicators)
 
-    surveys = {PATH: _Page(cluster), QUICK_PATH: _Page(lambda: cluster(QUICK_TIMEOUT_S)), REGIONS_PATH: _Page(regions)}
+    surveys = {
+        PATH: _Page(cluster),
+        QUICK_PATH: _Page(lambda: cluster(QUICK_TIMEOUT_S)),
+        DISK_PATH: _Page(disks),
+        REGIONS_PATH: _Page(regions),
+    }
     return [AdminRoute(path, page.body) for path, page in surveys.items()]
 
 

@@ -14,6 +14,7 @@ from __future__ import annotations
 
 import threading
 from array import array
+from collections import Counter
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from itertools import accumulate
@@ -98,6 +99,8 @@ class NodeLog:
         }
         self._indexing = threading.Lock()
         self._appended: dict[int, int] = {}
+        self._appended_before: dict[int, int] = {}  # its value when the current segment began
+        self._in_full_segments: dict[int, dict[int, int]] = {}  # by segment, what each partition appended to it
         self._batches_taken = self._batches_indexed = 0
 
     @classmethod
@@ -255,6 +258,8 @@ class NodeLog:
             if len(blocks) == 2:  # a new segment: it has only its opening checkpoint and this frame
                 self._index.spill(segment)  # frees the memory of older segments' locations
                 self._batch_bytes_max = _batch_bytes_max(self._segments)
+                self._in_full_segments[segment - 1] = self._in_current_segment()
+                self._appended_before = dict(self._appended)
             self._put(batch, location(segment, offset + FRAME_HEADER_BYTES))
         # If all is flushed and the last append was a pair (partition, entries), cross-check that partition.
         if not self._waiting and batch.number == self._batches_taken and len(last := batch.puts[-1]) == 2:
@@ -272,6 +277,7 @@ class NodeLog:
                 self._index.put_record(*put)
                 if put[0] == records.PARTITION_DROPPED:
                     self._appended.pop(put[1], None)
+                    self._appended_before.pop(put[1], None)
             place += len(chunk)
 
     # Reading.
@@ -367,6 +373,17 @@ class NodeLog:
         """What the partition's entries added to the log since it was opened, as written."""
         return self._appended.get(partition, 0)
 
+    def kept_bytes(self) -> Counter[int]:
+        """Return by partition the part of `appended_bytes` that the log still holds."""
+        kept = Counter(self._in_current_segment())
+        for appended in list(self._in_full_segments.values()):
+            kept.update(appended)
+        return kept
+
+    def _in_current_segment(self) -> dict[int, int]:
+        before = self._appended_before
+        return {each: added for each, size in self._appended.items() if (added := size - before.get(each, 0))}
+
     def snapshot_position(self, partition: int) -> int:
         """The position of a partition's latest durable snapshot. Raises KeyError for an unknown partition."""
         return 0 if self._is_unwritten(partition) else self._index.replicas[partition].snapshot_position
@@ -403,6 +420,7 @@ class NodeLog:
                     trimmed[partition] = replica.positions.first
             for number in [number for number in self._files.frames if number < segment]:
                 del self._files.frames[number]
+            self._in_full_segments = {at: each for at, each in self._in_full_segments.items() if at >= segment}
         return trimmed
 
     def recycle(self) -> None:

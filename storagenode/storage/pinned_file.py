@@ -9,7 +9,7 @@ from __future__ import annotations
 import errno
 import weakref
 from array import array
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import closing, contextmanager
 from functools import partial
 from typing import Final
@@ -24,6 +24,7 @@ from trizone.storagenode.storage.checkpoints.pages import meta_pages, read_meta
 from trizone.storagenode.storage.compact_size import compact_bytes
 from trizone.storagenode.storage.file_pieces import as_broken, encode_piece
 from trizone.storagenode.storage.lmdb_copy import Convert
+from trizone.storagenode.storage.range_shares import range_shares
 from trizone.storagenode.storage.snapshot_manifest import CHUNK_BYTES
 from trizone.storagenode.storage.write_batch import Applied
 
@@ -86,6 +87,11 @@ class PinnedFile:
         """Estimate the size of a file that is built from a packed copy of this state."""
         with self._reading() as read:
             return compact_bytes(read, self.state, convert)
+
+    def range_shares(self, bounds: Sequence[bytes]) -> list[float]:
+        """Estimate the shares of the pages in use before the first of these keys, and from each of them on."""
+        with self._reading() as read:
+            return range_shares(read, self.state, bounds)
 
     def close(self) -> None:
         """End the pin, and let go of the file once no read is running."""

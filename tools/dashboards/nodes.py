@@ -126,6 +126,12 @@ NODE = Board(
                     ),
                     unit="bytes",
                 ),
+                Panel(
+                    "Disk use",
+                    "The bytes of the node's folder, by kind.",
+                    (_by_node(f"{_node('disk_used_bytes')} > 0", "{{kind}}"),),
+                    unit="bytes",
+                ),
                 Panel("Disk free", "", (_by_node(_node("disk_free_bytes")),), unit="bytes"),
                 Panel(
                     "Growing writes refused",

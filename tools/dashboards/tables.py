@@ -6,6 +6,8 @@ from tools.dashboards.model import Board, Panel, Query, by_process, by_region, l
 
 _OF_TABLE = '{table=~"$table"}'
 _SOURCE = "{{table}} {{index}}"
+_ON_DISK = f"trizone_storagenode_table_disk_bytes{_OF_TABLE}"
+_STORED = f"trizone_storagenode_table_stored_bytes{_OF_TABLE}"
 
 
 def _stored(name: str) -> Query:
@@ -177,8 +179,37 @@ TABLE = Board(
                 ),
             ),
         ),
+        (
+            "Disk",
+            (
+                Panel(
+                    "Bytes on disk by kind",
+                    "Over all nodes, with indexes. Each node divides only its largest tables.",
+                    (Query(f"sum by (region, kind) {located(_ON_DISK)}", "{{region}} {{kind}}"),),
+                    unit="bytes",
+                ),
+                Panel(
+                    "Bytes on disk by node",
+                    "Stores and snapshots, with indexes and without the log.",
+                    (by_process(f"sum by (instance) ({_STORED})"),),
+                    unit="bytes",
+                ),
+                Panel(
+                    "Fastest growth on disk",
+                    "Of the same bytes over all nodes, for the five fastest of the chosen tables.",
+                    (
+                        Query(
+                            f"topk(5, sum by (region, table) {located(f'deriv({_STORED}[15m])')})",
+                            "{{region}} {{table}}",
+                        ),
+                    ),
+                    unit="Bps",
+                    may_be_negative=True,
+                ),
+            ),
+        ),
     ),
-    {"table": "label_values(trizone_storagenode_replica_leads, table)"},
+    {"table": 'label_values({__name__=~"trizone_storagenode_(replica_leads|table_stored_bytes)"}, table)'},
 )
 
 _OF_PARTITION = '{table=~"$table",partition=~"$partition"}'

@@ -12,6 +12,8 @@ import msgspec
 
 from trizone.cluster.catalog.splits import INTERNAL_NAME
 from trizone.cluster.clients.commands import NodeStatus
+from trizone.cluster.disk_use import NodeDiskUse
+from trizone.toolkit.client.disk_status import node_rows, table_rows
 from trizone.toolkit.client.findings import (
     AMBIGUOUS_POLICIES,
     ARCHIVE,
@@ -64,6 +66,7 @@ _OPTIONAL_JSON_FIELDS = (
     "moves",
     "no_prefetch",
     "failing_requests",
+    "disk_use",
 )
 """The fields of `Status` that the JSON output omits when they are empty."""
 
@@ -102,6 +105,8 @@ def show(status: Status, *, as_json: bool, details: bool = False, names_options:
         print_table(("table", "state", "partitions", "with leader", "note"), _table_health(status))
         if names_options:
             print("\n--details shows every partition and replica, --table NAME those of one table.")
+    if details and status.disk_use:
+        _show_disk_use(status.disk_use)
     findings, sections = list(abridged(findings_of(status))), _sections(status)
     for finding in findings:
         if not _is_in_section(finding, sections):
@@ -113,6 +118,14 @@ def show(status: Status, *, as_json: bool, details: bool = False, names_options:
         own = [f"  {each.line}" for each in findings if each.subject == subject and _is_in_section(each, sections)]
         if own or is_always_shown:
             print("", *map(printable, (*heading, *own)), sep="\n")
+
+
+def _show_disk_use(nodes: Sequence[NodeDiskUse]) -> None:
+    """Print the bytes on disk of each node, and of each table on each node."""
+    for names, (figures, rows) in ((("disk of",), node_rows(nodes)), (("table", "on disk of"), table_rows(nodes))):
+        if rows:
+            print()
+            print_table((*names, *figures), rows)
 
 
 def _sections(status: Status) -> dict[str, tuple[Sequence[str], bool]]:

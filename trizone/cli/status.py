@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 
 def define_status(status: Parser) -> None:
     """Define `trizone status`."""
-    status.add_argument("--details", "-v", action="store_true", help="show every partition and replica")
+    status.add_argument("--details", "-v", action="store_true", help="show every partition, replica and disk")
     status.add_argument(
         "--table", metavar="NAME", help="show only this table, with its partitions and replicas (default: all tables)"
     )
@@ -51,12 +51,14 @@ def _add_shared_options(command: Parser) -> None:
     add_target(command, url=parse_endpoint)
 
 
-def _read(arguments: argparse.Namespace) -> list[Status]:
+def _read(arguments: argparse.Namespace, *, disks: bool = False) -> list[Status]:
     """Return the cluster's status, or each running region's for the data directory of `trizone up --regions`."""
-    client = client_for(arguments)
+    from trizone.cluster.clients.survey import DISK_PATH, PATH
+
+    client, path = client_for(arguments), DISK_PATH if disks else PATH
     if arguments.json:  # the JSON output describes one cluster
-        return [client.status()]
-    return [region.status() for region in client.regions()]
+        return [client.status(path)]
+    return [region.status(path) for region in client.regions()]
 
 
 def _status(arguments: argparse.Namespace) -> int:
@@ -82,7 +84,7 @@ def _check(arguments: argparse.Namespace) -> int:
 def _show(arguments: argparse.Namespace) -> None:
     from trizone.cli.report import show
 
-    statuses = _read(arguments)
+    statuses = _read(arguments, disks=arguments.json or arguments.details or bool(arguments.table))
     if arguments.table:
         statuses = _of_table(statuses, arguments.table)
     for number, status in enumerate(statuses):
@@ -93,6 +95,7 @@ def _show(arguments: argparse.Namespace) -> None:
 
 def _of_table(statuses: list[Status], name: str) -> list[Status]:
     """Return the statuses reduced to one table's partitions. Raises CommandError if no region has the table."""
+    from trizone.toolkit.client.disk_status import only_table
 
     def own(partitions: tuple[PartitionStatus, ...]) -> tuple[PartitionStatus, ...]:
         return tuple(each for each in partitions if name in (each.table, each.base_table))
@@ -105,9 +108,8 @@ def _of_table(statuses: list[Status], name: str) -> list[Status]:
             links = tuple(link for link in status.region_links if link.table == name)
             ids = {each.partition for each in (*partitions, *sealed)}
             moves = tuple(move for move in status.moves if move.partition in ids)
-            found.append(
-                replace(status, partitions=partitions, sealed_partitions=sealed, region_links=links, moves=moves)
-            )
+            reduced = replace(status, partitions=partitions, sealed_partitions=sealed, region_links=links, moves=moves)
+            found.append(replace(reduced, disk_use=only_table(status.disk_use, partitions[0].base_table)))
     if not found:
         meant = closest(name, {table.name for status in statuses for table in status.tables})
         raise CommandError(f"There is no table {name}.{suggestion(meant)}", code=1)

@@ -13,7 +13,8 @@ from typing import Final
 
 import msgspec
 
-from trizone.cluster.clients.survey import PATH, QUICK_PATH
+from trizone.cluster.clients.survey import DISK_PATH, PATH, QUICK_PATH
+from trizone.cluster.disk_use import NodeDiskUse
 from trizone.cluster.faults.model import CHECK_PATH, DEFAULT_SECONDS, STEPS_PATH, Fault, FaultStatus
 from trizone.cluster.monitoring import traffic
 from trizone.cluster.monitoring.traffic import TrafficPage
@@ -23,6 +24,7 @@ from trizone.console.model.cluster_view import ClusterPicture, stopped_nodes
 from trizone.console.model.traffic_view import TrafficCharts, traffic_charts
 from trizone.errors import ClientError, RefusedError
 from trizone.toolkit.client.cluster_client import ClusterClient
+from trizone.toolkit.client.disk_status import disk_use_of
 from trizone.toolkit.client.kept_records import audit_records
 
 QUICK_SURVEYS_MAX: Final = 20
@@ -36,6 +38,7 @@ REST_PER_CPU_TIME: Final = 5
 With a thousand tables, surveys without pauses would leave little of the process to other pages.
 """
 CATALOG_S: Final = 3.0
+DISKS_S: Final = 5.0
 TRAFFIC_POLLS_PER_ROUTER: Final = 6
 TRAFFIC_POLLS_MAX: Final = 32
 
@@ -52,6 +55,9 @@ class ClusterMonitor:
         self._killable: dict[str, bool] = {}  # by node
         self._quick_surveys = 0
         self._outdated = False
+        self._disk_lock = threading.Lock()
+        self._disks: tuple[NodeDiskUse, ...] = ()
+        self._disks_due_at = 0.0
         # The cached catalog, preceded by the time at which it was read.
         self._catalog: tuple[float, CatalogUpdate] | None = None
 
@@ -90,6 +96,14 @@ class ClusterMonitor:
             return []
         notes = [(time.time(), f"Changes may be missing here. {each}") for each in collected.problems]
         return [(each.time, str(each)) for records in collected.by_router.values() for each in records] + notes
+
+    def disk_use(self) -> tuple[NodeDiskUse, ...]:
+        """Return where each node's bytes are. Blocks, and raises ClientError."""
+        with self._disk_lock:
+            if time.monotonic() >= self._disks_due_at:
+                self._disks = disk_use_of(self._client.survey(DISK_PATH))
+                self._disks_due_at = time.monotonic() + DISKS_S
+            return self._disks
 
     def check_admin(self) -> None:
         """Ask a router for a page that only admins get, bypassing the cache. Blocks, and raises ClientError."""

@@ -274,6 +274,10 @@ tests:
       - { eval_time: 40m, alertname: TrizoneDiskNearlyFull, exp_alerts: [] }
       - { eval_time: 80m, alertname: TrizoneDiskNearlyFull, exp_alerts: [] }
       - { eval_time: 100m, alertname: TrizoneDiskNearlyFull, exp_alerts: [] }
+      - { eval_time: 20m, alertname: TrizoneDiskFillsWithinADay, exp_alerts: [] }
+      - { eval_time: 50m, alertname: TrizoneDiskFillsWithinADay, exp_alerts: [] }
+      - { eval_time: 80m, alertname: TrizoneDiskFillsWithinADay, exp_alerts: [] }
+      - { eval_time: 110m, alertname: TrizoneDiskFillsWithinADay, exp_alerts: [] }
   - name: A nearly full disk needs no trend
     interval: 1m
     input_series:

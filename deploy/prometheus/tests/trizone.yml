@@ -619,6 +619,39 @@ tests:
       - eval_time: 45m
         alertname: TrizoneDiskNearlyFull
         exp_alerts: []
+  - name: TrizoneDiskFillsWithinADay fires
+    interval: 1m
+    external_labels: { runbook: "https://docs.example.com/runbook" }
+    input_series:
+      - { series: 'trizone_storagenode_info{instance="n1:9090",name="node-n1",zone="a",region="us-east-1"}', values: "1x60" }
+      - { series: 'trizone_storagenode_disk_free_bytes{instance="n1:9090"}', values: "100000000000-100000000x60" }
+      - { series: 'trizone_storagenode_table_stored_bytes{instance="n1:9090",table="large"}', values: "90000000000+10000000x60" }
+      - { series: 'trizone_storagenode_table_stored_bytes{instance="n1:9090",table="events"}', values: "0+90000000x60" }
+      # This node exports no tables, as older ones do not.
+      - { series: 'trizone_storagenode_info{instance="n2:9090",name="node-n2",zone="b",region="us-east-1"}', values: "1x60" }
+      - { series: 'trizone_storagenode_disk_free_bytes{instance="n2:9090"}', values: "100000000000-100000000x60" }
+      - { series: 'trizone_storagenode_table_stored_bytes{instance="n3:9090",table="elsewhere"}', values: "0+900000000x60" }
+    alert_rule_test:
+      - eval_time: 55m
+        alertname: TrizoneDiskFillsWithinADay
+        exp_alerts:
+          - exp_labels: { severity: ticket, instance: "n1:9090", name: "node-n1", zone: a, region: us-east-1 }
+            exp_annotations:
+              summary: "us-east-1: The disk of node-n1 will be full within a day; table events grows fastest, by 5.4GB an hour"
+              runbook_url: https://docs.example.com/runbook#trizonediskfillswithinaday
+          - exp_labels: { severity: ticket, instance: "n2:9090", name: "node-n2", zone: b, region: us-east-1 }
+            exp_annotations:
+              summary: "us-east-1: The disk of node-n2 will be full within a day"
+              runbook_url: https://docs.example.com/runbook#trizonediskfillswithinaday
+  - name: TrizoneDiskFillsWithinADay stays silent
+    interval: 1m
+    input_series:
+      - { series: 'trizone_storagenode_info{instance="n1:9090",name="node-n1",zone="a",region="us-east-1"}', values: "1x60" }
+      - { series: 'trizone_storagenode_disk_free_bytes{instance="n1:9090"}', values: "100000000000-50000000x60" }
+    alert_rule_test:
+      - eval_time: 55m
+        alertname: TrizoneDiskFillsWithinADay
+        exp_alerts: []
   - name: TrizoneWritesRefused fires
     interval: 1m
     external_labels: { runbook: "https://docs.example.com/runbook" }

@@ -1,6 +1,7 @@
 """Faults, splits, throttling and cluster backups in Chromium, against `trizone up --console` with gathered leaders."""
 
 import json
+import re
 import subprocess
 
 import pytest
@@ -83,6 +84,17 @@ def test_a_cluster_backup_is_created_grouped_and_deleted(page, url, api):
     finish(page, "Delete cluster backup", {"Type its name to confirm": "nightly"}, "--delete=nightly")
     expect(page.get_by_text("No cluster backups.")).to_be_visible()
     assert len(api.call("ListBackups")["BackupSummaries"]) == 1
+
+
+def test_a_table_s_bytes_on_disk_are_in_its_tab_and_on_the_cluster_page(page, url, api):
+    new_table(api, "bulky", [key(str(number)) | {"text": {"S": "x" * 300_000}} for number in range(10)], "NEW_IMAGE")
+    visit(page, f"{url}/tables/bulky/disk")
+    own = section(page, "Bytes on disk")
+    expect(own.locator("th").nth(3)).to_have_text("Stream")
+    expect(own.locator("tbody td:nth-child(4)")).to_have_text([re.compile(r"2\.\d+ MB")] * 3)
+    visit(page, url)
+    expect(section(page, "Disks").locator("tbody tr")).to_contain_text(["us-east-1a", "us-east-1b", "us-east-1c"])
+    expect(section(page, "Largest on disk").get_by_role("link").first).to_have_text("bulky")
 
 
 def test_throttling_is_switched_and_its_limits_are_drawn(page, url, api):

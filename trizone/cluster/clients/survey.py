@@ -11,6 +11,7 @@ from collections.abc import Callable, Collection, Iterable, Sequence
 
 import msgspec
 
+from trizone.cluster import disk_use
 from trizone.cluster.catalog.convert import user_from_wire
 from trizone.cluster.net.transport import Transport, TransportError
 from trizone.cluster.wire import admin_pb2, common_pb2, node_pb2, regions_pb2
@@ -23,6 +24,8 @@ REGIONS_PATH = "/trizone/regions"
 """Where a router serves a survey of its region's replicators."""
 QUICK_PATH = "/trizone/status/quick"
 """The same as `PATH`, but a node has only `QUICK_TIMEOUT_S`, so that a frozen one does not delay a live view."""
+DISK_PATH = "/trizone/status/disks"
+"""The same as `PATH`, with the nodes' disk use."""
 TIMEOUT_S = 2.0
 QUICK_TIMEOUT_S = 0.3
 
@@ -45,6 +48,8 @@ class Survey(msgspec.Struct, frozen=True):
     """A line for each policy of a user whose meaning depends on a strict rule."""
     expiring_certificates: list[bytes] = []
     """Each ExpiringCertificate of the command that took the survey."""
+    disk_use: list[bytes] = []
+    """The `NodeDiskUse` of each node that has told it."""
 
 
 class ReplicatorSurvey(msgspec.Struct, frozen=True):
@@ -106,6 +111,13 @@ async def take_survey(
     return Survey(
         region, catalog.SerializeToString(), reports, members, denies, unmatched, ambiguous_policies(users, ())
     )
+
+
+async def add_disk_use(survey: Survey, transport: Transport, cluster_id: str) -> Survey:
+    """Ask the nodes that have answered the survey where their bytes are. Older ones do not know the call."""
+    addresses = [node_pb2.Report.FromString(report).node.address for report in survey.reports]
+    answers = await _call_all(transport, addresses, disk_use.METHOD, cluster_id.encode(), disk_use.WAIT_S + TIMEOUT_S)
+    return msgspec.structs.replace(survey, disk_use=list(answers.values()))
 
 
 async def node_reports(transport: Transport, cluster_id: str, addresses: Collection[str]) -> list[node_pb2.Report]:

@@ -47,6 +47,8 @@ class StatusServer:
         waiting_for: Callable[[], str] = lambda: "",
         isolation: Callable[[], Awaitable[str]] | None = None,
     ) -> None:
+        self.before_metrics: Callable[[], Awaitable[None]] | None = None
+        """Brings up to date what is measured only on demand."""
         self._registry = registry
         self._ready = ready
         self._waiting_for = waiting_for
@@ -76,6 +78,8 @@ class StatusServer:
 
     async def metrics(self) -> bytes:
         """Return what /metrics serves."""
+        if self.before_metrics is not None:
+            await self.before_metrics()
         return await _exposition(self._registry)
 
     async def _serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
@@ -105,7 +109,7 @@ class StatusServer:
         path, _, query = parts[1].partition(b"?")
         match path:
             case b"/metrics":
-                return _StatusResponse(200, await _exposition(self._registry), CONTENT_TYPE_LATEST)
+                return _StatusResponse(200, await self.metrics(), CONTENT_TYPE_LATEST)
             case b"/healthz":
                 return _StatusResponse(200, b"ok\n")
             case b"/readyz":

@@ -43,6 +43,7 @@ CALLERS: Mapping[str, frozenset[str]] = {
     "Peer/": frozenset({STORAGE_NODE}),
     "Node/Session": frozenset({STORAGE_NODE}),
     "Node/Describe": frozenset({ROUTER, OPERATOR}),
+    "Node/DiskUse": frozenset({ROUTER, OPERATOR}),
     "Node/": _ASKING,
     "Admin/PutUser": frozenset({AUTO_ADMIN, OPERATOR}),
     "Admin/DeleteUser": frozenset({AUTO_ADMIN, OPERATOR}),

@@ -32,6 +32,20 @@ _ADVICE_BYTES = 128 << 10
 """Linux cuts advice off at the device's readahead, which is at least this by default."""
 
 
+def allocated_sizes(folder: str) -> dict[str, int]:
+    """Return what `du` counts for each file and folder in a folder, by relative path. Skips what cannot be read."""
+    sizes, waiting = {}, [""]
+    while waiting:
+        prefix = waiting.pop()
+        with suppress(OSError), os.scandir(f"{folder}/{prefix}") as entries:
+            for entry in entries:
+                with suppress(OSError):  # it may have been deleted meanwhile
+                    sizes[prefix + entry.name] = entry.stat(follow_symlinks=False).st_blocks * 512
+                    if entry.is_dir(follow_symlinks=False):
+                        waiting.append(f"{prefix}{entry.name}/")
+    return sizes
+
+
 def sync_file(descriptor: int) -> None:
     """Make a file or a folder durable. On macOS, fsync alone leaves the data in the drive's cache (fsync(2))."""
     if _FULL_SYNC is None or not _control(descriptor, _FULL_SYNC):

@@ -21,6 +21,7 @@ from trizone.console.model.cluster_forms import split_partition
 from trizone.console.model.cluster_view import ClusterPicture, NodeSummary, ReplicaChip
 from trizone.console.model.traffic_view import TrafficCharts
 from trizone.console.pages.code_panel import CodePanel
+from trizone.console.pages.disks import disk_cards
 from trizone.console.pages.form_dialog import FormDialog
 from trizone.console.pages.frame import PageFrame
 from trizone.console.pages.grid import CellGrid
@@ -50,6 +51,8 @@ async def cluster_page(frame: PageFrame) -> None:
     await frame.live(monitor.picture, page.show, CHECK_S)
     await frame.live(monitor.traffic, page.show_traffic, STEP_S)
     await frame.live(monitor.audit_events, page.show_audit, AUDIT_S)
+    with page.body:
+        await disk_cards(frame)
 
 
 class _ClusterMap:
@@ -64,7 +67,7 @@ class _ClusterMap:
             text("Cluster", tag="h1")
             self._health = text().props("role=status")
             self._hint = text(classes="muted small push")
-        with box("stack") as self._body:
+        with box("stack") as self.body:
             self._tiles = Redrawn("tiles", draw_tiles)
             self._problem = ProblemLine()
             self._findings = Redrawn("stack", _draw_findings)
@@ -74,7 +77,7 @@ class _ClusterMap:
             self._code = CodePanel(frame.session.options, expanded=False)
             self._draw_charts()
             self._draw_lists()
-        self._body.visible = False
+        self.body.visible = False
 
     def _draw_charts(self) -> None:
         with box("halves charts"):
@@ -122,7 +125,7 @@ class _ClusterMap:
         if picture.busy and picture.layout == self._layout and time.monotonic() - self._drawn_at < FIGURES_S:
             return
         self._picture, self._layout, self._drawn_at = picture, picture.layout, time.monotonic()
-        self._body.visible, allowed = True, picture.faults is not None
+        self.body.visible, allowed = True, picture.faults is not None
         show_state(self._health, picture.health)
         self._hint.text = picture.hint
         self._findings.show(picture.findings)

@@ -11,6 +11,7 @@ from nicegui import ui
 
 from trizone.console.pages.backups import backups_page, backups_tab
 from trizone.console.pages.cluster import cluster_page
+from trizone.console.pages.disks import disk_tab
 from trizone.console.pages.frame import PageFrame
 from trizone.console.pages.sign_in import sign_in_page
 from trizone.console.pages.table.capacity import capacity_tab
@@ -33,7 +34,17 @@ async def _model_tab(header: TableHeader) -> None:
 _TABS: Final = dict(
     zip(
         TABS,
-        (items_tab, _model_tab, vectors_tab, overview_tab, capacity_tab, stream_tab, triggers_tab, backups_tab),
+        (
+            items_tab,
+            _model_tab,
+            vectors_tab,
+            overview_tab,
+            capacity_tab,
+            disk_tab,
+            stream_tab,
+            triggers_tab,
+            backups_tab,
+        ),
         strict=True,
     )
 )

@@ -11,6 +11,7 @@ import asyncio
 import os
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Mapping, Sequence
 from contextlib import asynccontextmanager, closing, contextmanager, suppress
+from dataclasses import replace
 from functools import cached_property, partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, TypeVar
@@ -22,7 +23,7 @@ from trizone.cluster.catalog.jobs import Job
 from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.clients.admin import AdminClient
 from trizone.cluster.clients.commands import AdminCommand, AdminConnection, follow_job
-from trizone.cluster.clients.survey import PATH, Survey, take_survey
+from trizone.cluster.clients.survey import DISK_PATH, PATH, Survey, add_disk_use, take_survey
 from trizone.cluster.net.advertise import reachable
 from trizone.cluster.runtime.random_source import SystemRandom
 from trizone.cluster.security.secrets import SecretError
@@ -40,8 +41,9 @@ from trizone.dynamo.access.readings import ambiguous_policies
 from trizone.dynamo.access.user import User
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.table import decode_table
-from trizone.errors import CommandError, SetupError, UnreachableError
+from trizone.errors import ClientError, CommandError, SetupError, UnreachableError
 from trizone.toolkit.client import replicators
+from trizone.toolkit.client.disk_status import disk_use_of
 from trizone.toolkit.client.dynamo_client import UNSIGNED
 from trizone.toolkit.client.operator_access import (
     as_client_errors,
@@ -171,10 +173,13 @@ class ClusterClient:
     def survey(self, path: str = PATH) -> Survey:
         """Collect the reports of all processes. `path` is the page to read if a router has to ask them."""
         if isinstance(self.target, Endpoint):
-            return self.router.ask(Survey, "GET", path)
+            if path == DISK_PATH:
+                with suppress(ClientError):  # an older router lacks the page
+                    return self.router.ask(Survey, "GET", path)
+            return self.router.ask(Survey, "GET", PATH if path == DISK_PATH else path)
         admins, nodes = self._addresses()
         file_users = [key.user for key in _file_keys(self.settings)]
-        survey = asyncio.run(survey_as_operator(self.settings, admins, nodes, file_users))
+        survey = asyncio.run(survey_as_operator(self.settings, admins, nodes, file_users, disks=path == DISK_PATH))
         if isinstance(self.target, SettingsFiles) and not survey.reports and not any(survey.members.values()):
             raise UnreachableError(
                 f"No process of cluster {self.settings.cluster_id} answers at {', '.join([*admins, *nodes])}: "
@@ -187,7 +192,8 @@ class ClusterClient:
 
     def status(self, path: str = PATH) -> Status:
         """Take a survey, and return the status that it shows."""
-        return self.evaluate(self.survey(path))
+        status = self.evaluate(survey := self.survey(path))
+        return replace(status, disk_use=disk_use_of(survey)) if path == DISK_PATH else status
 
     def evaluate(self, survey: Survey) -> Status:
         """Return the status that a survey of this cluster shows."""
@@ -353,9 +359,15 @@ def _scheme(settings: Settings) -> str:
 
 
 async def survey_as_operator(
-    settings: Settings, admins: Sequence[str], nodes: Sequence[str], file_users: Sequence[User] = ()
+    settings: Settings,
+    admins: Sequence[str],
+    nodes: Sequence[str],
+    file_users: Sequence[User] = (),
+    *,
+    disks: bool = False,
 ) -> Survey:
     """Survey the cluster with the join token and certificates that go with `settings`. Raises SetupError."""
     async with operator_transport(settings, survey_security(settings)) as transport:
         find = partial(_unmatched_denies, settings, file_users)
-        return await take_survey(transport, settings.cluster_id, settings.region, admins, nodes, find_unmatched=find)
+        survey = await take_survey(transport, settings.cluster_id, settings.region, admins, nodes, find_unmatched=find)
+        return await add_disk_use(survey, transport, settings.cluster_id) if disks else survey

@@ -21,6 +21,7 @@ from trizone.cluster.catalog.recoveries import AHEAD
 from trizone.cluster.catalog.splits import INTERNAL_NAME
 from trizone.cluster.catalog.upgrade_hold import HELD, UPGRADES
 from trizone.cluster.clients.survey import Survey
+from trizone.cluster.disk_use import NodeDiskUse
 from trizone.cluster.encryption.key_states import INACCESSIBLE
 from trizone.cluster.wire import admin_pb2, common_pb2, node_pb2
 from trizone.dynamo.access.condition_keys import unevaluable_denies
@@ -223,6 +224,8 @@ class Status:
     failing_requests: tuple[FailingRequests, ...] = ()
     past_events: tuple[PastEvent, ...] = ()
     crowded_nodes: tuple[CrowdedNode, ...] = ()
+    disk_use: tuple[NodeDiskUse, ...] = ()
+    """Empty unless the nodes were asked for it."""
 
 
 def status_of(endpoint: str, survey: Survey, launched: Sequence[ProcessRecord] = ()) -> Status:

@@ -71,8 +71,8 @@ def trizone(capsys):
 
 def test_status_by_port_or_endpoint_shows_one_whole_line_a_table(cluster, trizone):
     assert trizone("status", "--port", cluster.port).count(LONG_NAME) == 1
-    assert trizone("status", cluster.url, "--details").count(LONG_NAME) == 3
-    assert trizone("status", "--endpoint", cluster.url, "--table", LONG_NAME).count(LONG_NAME) == 3
+    assert trizone("status", cluster.url, "--details").count(LONG_NAME) == 3 + 3  # partitions and disks
+    assert trizone("status", "--endpoint", cluster.url, "--table", LONG_NAME).count(LONG_NAME) == 3 + 3
 
 
 @pytest.mark.parametrize("process", ["router-1", "auto-admin", "us-east-1b-1"])

@@ -7,7 +7,7 @@ import pytest
 from tests.support.simulated.disk import SimulatedDisk
 from tests.unit.storagenode.log.samples import REPLICA, SEGMENT, P, Q, entries, flush, open_log
 from trizone.replication.effects import HardState
-from trizone.storagenode.log import LogTrimmed, NodeLog
+from trizone.storagenode.log import LogTrimmed, NodeLog, frame_entries
 
 
 @pytest.fixture
@@ -140,3 +140,17 @@ def test_after_beginning_afresh_no_file_keeps_anything_of_trimmed_segments(disk:
     assert (log.is_fresh, files_with(old), files_with(newest)) == (True, [], [])
     log.close()
     assert open_log(disk)[1].incarnation == 2
+
+
+def test_a_partition_s_kept_bytes_are_those_of_its_untrimmed_entries(log: NodeLog) -> None:
+    log.open_partition(Q, REPLICA)
+    last = {Q: fill_segments(log, Q, 1, 2), P: fill_segments(log, P, 1, 3)}
+    for partition, position in last.items():
+        log.append_snapshot(partition, 1, position)
+    flush(log)
+    for segment in range(1, log.current_segment + 1):
+        log.forget_before(segment)
+        for partition, position in last.items():
+            kept = entries(first := log.first_position(partition), position + 1 - first, size=1000)
+            assert log.kept_bytes()[partition] == len(frame_entries(partition, kept))
+    assert log.kept_bytes().keys() == {P}

@@ -16,7 +16,7 @@ from trizone.console.pages.frame import PageFrame
 from trizone.console.pages.widgets import ActionButton, Redrawn, box, link_tabs, show_state, text
 from trizone.dynamo.definition.spec import TableSpec
 
-TABS: Final = ("Items", "Model", "Vectors", "Overview", "Capacity", "Stream", "Triggers", "Backups")
+TABS: Final = ("Items", "Model", "Vectors", "Overview", "Capacity", "Disk", "Stream", "Triggers", "Backups")
 REFRESH_S: Final = 0.8
 
 
