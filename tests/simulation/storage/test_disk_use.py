@@ -1,68 +1,175 @@
-"""A node measures its disk use only on demand, leaves idle stores alone, and copes with replicas that do not work."""
+"""The log, snapshots and stores stay in proportion to the data, and rebuilds begin with snapshots."""
 
 import asyncio
-from unittest.mock import patch
 
 import pytest
 
-from tests.simulation.harness.snapshot_cluster import TABLE, run
-from tests.simulation.unforeseen.planted import BAD, PADDING, POISON, run_planted
-from trizone.cluster.system.files import allocated_sizes
-from trizone.storagenode.core.store_errors import StoreBroken
-from trizone.storagenode.seams import Seams
-from trizone.storagenode.state.applying import WriteBatchBuilder
-from trizone.storagenode.storage.pinned_file import PinnedFile
-from trizone.storagenode.upkeep.disk_meter import FRESH_S
+from tests.simulation.harness.replicas import follower, installed, leader, newest, replace_disk, replica
+from tests.simulation.harness.snapshot_cluster import AT_REST_S, PADDING, ROOMY, SMALL, SMALL_STORES, TABLE, run
+from trizone.cluster.catalog.topology import Topology
+from trizone.cluster.features import Feature
 
 pytestmark = pytest.mark.extended
 
-
-@pytest.fixture(autouse=True)
-def samples(monkeypatch):
-    """Lets the nodes list their stores, which are their only real files, and counts the samples."""
-
-    def seams(**parts):
-        folder = parts["stores"]._directory.rpartition("/")[0]
-        return Seams(**parts, list_sizes=lambda _: allocated_sizes(folder))
-
-    monkeypatch.setattr("tests.simulation.harness.cluster.Seams", seams)
-    with patch.object(PinnedFile, "range_shares", autospec=True, side_effect=PinnedFile.range_shares) as spy:
-        yield spy
+SNAPSHOTS = "trizone.storagenode.snapshots"
 
 
-async def measured(world, table):
-    await asyncio.sleep(3 * FRESH_S)
-    meter = world.node("node-a").node.disk_meter
-    await meter.refresh(5)
-    return meter.latest.tables[table]
+def nodes(made):
+    return [member.node for member in made.cluster.nodes]
 
 
-def test_only_changed_stores_are_sampled_and_one_that_cannot_be_keeps_its_shares(samples):
-    async def story(world):
-        await world.start((TABLE, "idle"))
-        await world.write(100, keys=100)
-        await world.settle()
-        assert samples.call_count == 0
-        before = await measured(world, TABLE)
-        assert before["items"] > before["overhead"]
-        samples.reset_mock()
-        await measured(world, TABLE)
-        assert samples.call_count == 0
-        samples.side_effect = StoreBroken("a page is damaged")
-        await world.write(200, keys=200)
-        assert (await measured(world, TABLE))["items"] == pytest.approx(2 * before["items"], rel=0.2)
-        assert samples.call_count == 1
-
-    run(1, story)
+def full_segments(made):
+    return [node.log.current_segment - node.log.oldest_segment for node in nodes(made)]
 
 
-def test_the_entries_behind_a_halt_are_deferred():
-    async def story(bed):
-        bed.plant(WriteBatchBuilder, "add")
-        await bed.put(POISON, padding=PADDING)
-        await bed.shows("applying", 3)
-        sizes = await measured(bed.world, BAD)
-        assert sizes["deferred"] == pytest.approx(len(PADDING["S"]), rel=0.2)
-        assert 0 < sizes["items"] < sizes["deferred"] / 10
+@pytest.mark.rotating
+def test_an_idle_table_keeps_no_log_beyond_its_age_and_the_nodes_come_to_rest():
+    async def story(made):
+        await made.start((TABLE, "idle"))
+        item = {"id": {"S": "only"}}
+        await made.client.call("PutItem", {"TableName": "idle", "Item": item})
+        await made.write(150, keys=150)
+        await made.client.call("DeleteTable", {"TableName": TABLE})
+        await asyncio.sleep(25)
+        assert [node.log.oldest_segment for node in nodes(made)] == [1, 1, 1]
+        await asyncio.sleep(20)
+        assert full_segments(made) == [0, 0, 0]
+        assert all(node.space.trash_bytes for node in nodes(made))
+        flushes = [node.flusher.flushes for node in nodes(made)]
+        await asyncio.sleep(AT_REST_S)
+        assert [node.flusher.flushes for node in nodes(made)] == flushes
+        assert [node.snapshots.copier.taken for node in nodes(made)] == [2, 2, 2]  # the ledger is idle too
+        for member in made.cluster.nodes:
+            await member.crash()
+            member.lose_power()
+            member.start()
+        await made.settle()
+        reply = await made.client.call("GetItem", {"TableName": "idle", "Key": item, "ConsistentRead": True})
+        assert reply.body["Item"] == item
 
-    run_planted(story, in_memory=False)
+    run(1, story, log_keep_seconds=30.0, **ROOMY)
+
+
+@pytest.mark.rotating
+@pytest.mark.parametrize("packed", [True, pytest.param(False, id="older feature level", marks=pytest.mark.slow)])
+def test_a_growing_table_takes_one_snapshot_once_it_rests(monkeypatch, packed):
+    monkeypatch.setattr(f"{SNAPSHOTS}.compactor.SPARSE_BYTES", 0)
+    monkeypatch.setattr("tests.simulation.harness.snapshot_cluster.PADDING", 1000)
+    enabled = Topology.enabled
+    monkeypatch.setattr(
+        Topology, "enabled", lambda self, each: enabled(self, each) and (packed or each is not Feature.PACKED_SNAPSHOTS)
+    )
+
+    async def story(made):
+        await made.start()
+        await made.write(200, keys=200)
+        assert [node.snapshots.copier.taken for node in nodes(made)] == [0, 0, 0]
+        await asyncio.sleep(AT_REST_S)
+        assert full_segments(made) == [0, 0, 0]
+        name = leader(made)
+        manifest, space = newest(made, name).manifest, replica(made, name).store.space()
+        assert bool(manifest.row_bytes) == packed
+        assert not packed or manifest.size + space.file < 3.0 * replica(made, name).partition.applied.size
+        taken = [node.snapshots.copier.taken for node in nodes(made)]
+        await asyncio.sleep(AT_REST_S)
+        assert [node.snapshots.copier.taken for node in nodes(made)] == taken
+        await replace_disk(made, follower(made))
+        made.check()
+        await made.check_items()
+
+    run(1, story, snapshot_log_bytes=256 << 10, **ROOMY)
+
+
+@pytest.mark.slow
+def test_a_resting_store_that_lost_half_of_its_items_shrinks_with_its_snapshot(monkeypatch):
+    monkeypatch.setattr(f"{SNAPSHOTS}.compactor.SPARSE_BYTES", 0)
+
+    async def story(made):
+        def size():
+            return newest(made, "node-a").manifest.size + replica(made, "node-a").store.space().file
+
+        await made.start()
+        await made.write(100, keys=100)
+        await asyncio.sleep(AT_REST_S)
+        full = size()
+        for key in list(made.acknowledged)[::2]:
+            await made.client.call("DeleteItem", {"TableName": TABLE, "Key": {"id": {"S": key}}})
+            del made.acknowledged[key]
+        await asyncio.sleep(AT_REST_S)
+        assert size() < 0.6 * full
+        await made.check_items()
+
+    run(1, story, **ROOMY)
+
+
+@pytest.mark.parametrize("can_take_one", [True, False])
+def test_an_empty_replica_of_a_large_store_begins_with_a_snapshot_although_the_log_is_whole(monkeypatch, can_take_one):
+    monkeypatch.setattr(f"{SNAPSHOTS}.keeper.SNAPSHOT_START_BYTES", 20 * PADDING)
+
+    async def fail(*_):
+        return False
+
+    async def story(made):
+        await made.start()
+        await made.write(40)
+        await made.rest()
+        name = follower(made)
+        if not can_take_one:
+            monkeypatch.setattr(made.node(leader(made)).node.snapshots.copier, "take", fail)
+        await replace_disk(made, name)
+        assert replica(made, leader(made)).replica.first_position == 1
+        assert installed(made, name) == can_take_one
+        made.check()
+
+    run(1, story, snapshot_log_bytes=64 << 20, log_keep_seconds=90.0, **ROOMY, **SMALL_STORES)
+
+
+@pytest.mark.rotating
+def test_a_follower_gets_a_new_snapshot_if_much_was_logged_after_the_last(monkeypatch):
+    monkeypatch.setattr(f"{SNAPSHOTS}.source.STALE_BYTES", 10 * PADDING)
+
+    async def story(made):
+        await made.start()
+        await made.write(60, keys=60)
+        await asyncio.sleep(AT_REST_S)
+        await made.write(20, keys=60)
+        name, last = follower(made), replica(made, leader(made)).replica.last_position
+        assert newest(made, leader(made)).position < last
+        await replace_disk(made, name)
+        assert newest(made, name).position >= last
+        made.check()
+
+    run(1, story, snapshot_log_bytes=SMALL["log_segment_bytes"], **ROOMY)
+
+
+def test_the_default_bound_of_the_log_grows_with_the_data(monkeypatch):
+    bound = 512 << 10
+    monkeypatch.setattr(f"{SNAPSHOTS}.trimmer.DEFAULT_LOG_BYTES_MAX", bound)
+
+    async def story(made):
+        await made.start()
+        for _ in range(8):
+            await made.write(40, keys=1000)
+            await asyncio.sleep(1)
+        assert len(made.acknowledged) == 320
+        assert all(bound < node.log.size < node.space.log_bound / 2 for node in nodes(made))
+
+    run(1, story, log_bytes_max=bound, snapshot_log_bytes=64 << 20)
+
+
+def test_the_bound_of_the_log_leaves_room_for_the_snapshots_that_trim_it(monkeypatch):
+    bound = 512 << 10
+    monkeypatch.setattr(f"{SNAPSHOTS}.trimmer.DEFAULT_LOG_BYTES_MAX", bound)
+
+    async def story(made):
+        await made.start()
+        for _ in range(4):
+            await made.write(40, keys=1000)
+            await asyncio.sleep(1)
+        node, live = made.node("node-a").node, replica(made, "node-a").store.space().live
+        assert node.space.log_bound > 2 * node.log.size
+        node.space.free = node.settings.disk_reserve_bytes + 3 * live
+        node.snapshots.trimmer.refresh()
+        assert node.space.log_bound <= max(bound, node.log.size + live)
+
+    run(1, story, log_bytes_max=bound, snapshot_log_bytes=64 << 20)
