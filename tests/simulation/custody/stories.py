@@ -354,6 +354,7 @@ def accepted_loss(*, is_log_older: bool):
         logs = {each: deepcopy(each.disk) for each in scene.nodes}
         await _write_ahead(scene)
         if is_log_older:
+            await scene.world.settle()  # a write that only one checkpoint has would be lost to the majority
             await scene.wait_for_all(lambda each: scene.replica(each).store.checkpoints.is_current)
         await scene.on_each(accept)
         scene.writes = True
