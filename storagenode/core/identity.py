@@ -8,6 +8,7 @@ has lost data (`trizone/replication/roll_call.py`).
 from __future__ import annotations
 
 import asyncio
+import re
 import threading
 from collections.abc import Callable
 from contextlib import closing, suppress
@@ -182,6 +183,12 @@ def accept_loss(disk: Disk, directory: str, cluster_id: str) -> None:
     with closing(FlushCounts(disk, directory)) as counts:
         counts.mark(owner=0, flushes=0)  # clears the saved count, which would prove the loss again
         counts.save(counts.heard)
+
+
+def unknown_mark(identity: Identity) -> str:
+    """Return the mark by which a later release keeps this one out of the folder, or "" if there is none."""
+    found = re.search(r"\(\w+: it needs [^)]*\)", identity.cluster_id.removesuffix(_ENCRYPTED).removesuffix(_UPGRADED))
+    return found[0] if found else ""
 
 
 def _marks_in(content: bytes | None) -> frozenset[str]:

@@ -603,8 +603,8 @@ class HostedReplica:
 
     @property
     def awaits_verification(self) -> bool:
-        """Whether this replica runs on a stand-in, and its own store may yet prove intact."""
-        return self.store.is_stand_in and Damage.CHECKPOINT not in self.health.faults
+        """Whether this replica runs on a stand-in, and its own store or snapshot may yet prove intact."""
+        return self.store.is_stand_in and not self.health.faults >= {Damage.CHECKPOINT, Damage.SNAPSHOT}
 
     @property
     def awaits_restore(self) -> bool:

@@ -81,18 +81,23 @@ class CheckpointBases:
         if not hosted.dropped:
             self._offered_until[hosted.partition_id] = self._parts.clock.boottime() + OFFERED_S
 
-    async def secure(self, hosted: HostedReplica) -> None:
-        """Make a checkpoint of the present state the replica's base, whatever its size, if that works soon."""
+    async def secure(self, hosted: HostedReplica) -> bool:
+        """Make a checkpoint of the present state the replica's base, whatever its size, if it may rely on one.
+
+        Return False if that takes too long.
+        """
         checkpoints, position = hosted.store.checkpoints, hosted.store.applied().position
         with suppress(TimeoutError):
             async with asyncio.timeout(SECURE_TIMEOUT_S):
                 while checkpoints and checkpoints is hosted.store.checkpoints and self._may_rely(hosted):
                     if checkpoints.base_position >= position:
-                        return
+                        break
                     self._custody.rely(hosted)
                     self.notice(hosted)
                     _want(hosted, checkpoints)
                     await asyncio.sleep(CHECK_INTERVAL_S / 4)
+                return True
+        return False
 
     async def run(self) -> None:
         """Keep older releases out once the upgrade is finished, and then tend the replicas until cancelled."""

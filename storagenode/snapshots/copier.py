@@ -226,8 +226,8 @@ class SnapshotCopier:
     async def give_up_doubted(self, hosted: HostedReplica, snapshot: Snapshot) -> None:
         """Delete a snapshot that may be intact after all, once the store's checkpoint can take its place."""
         with self.bases.holding(hosted):
-            await self.bases.secure(hosted)
-            await self.give_up(snapshot)
+            if await self.bases.secure(hosted):
+                await self.give_up(snapshot)
 
     async def _write_snapshot(self, hosted: HostedReplica, copy: StoreCopy) -> Manifest:
         """Write `copy` to the snapshot folder and return its manifest. After an error, remove the partial files."""

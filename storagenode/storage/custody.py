@@ -239,8 +239,8 @@ class Custody:
         self._stores.retire(*ids)
 
     def retire_ahead_of_log(self, ids: Ids) -> None:
-        """Move a store to the trash that an operator has given up with `--accept-loss`."""
-        self._stores.retire(*ids)
+        """Move away a store that an operator has given up with `--accept-loss`. A kept one never expires."""
+        (self._stores.move_out if self.is_kept(ids) else self._stores.retire)(*ids)
 
 
 def _ids(held: Held) -> Ids:

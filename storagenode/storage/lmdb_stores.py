@@ -43,6 +43,7 @@ class LmdbStores:
         self._syncs = syncs
         self._staging = f"{directory}.staged"
         self._trash = Trash(disk, trash, wall)
+        self._forgotten = Trash(disk, f"{trash.rpartition('/')[0]}/forgotten", wall)  # it is never emptied
         self._begun = BegunStores(disk, f"{directory}.begun")
 
     def open(self, partition: int, replica: int) -> LmdbStore:
@@ -169,6 +170,12 @@ class LmdbStores:
             if not is_out_of_space(error):
                 raise
             self.discard(partition, replica)
+        self._disk.sync_directory(self._directory)
+
+    def move_out(self, partition: int, replica: int) -> None:
+        """Move a closed store to the folder `forgotten`, for an operator."""
+        self._begun.remove(partition, replica)
+        self._forgotten.put(self._path(partition, replica))
         self._disk.sync_directory(self._directory)
 
     @property

@@ -365,6 +365,10 @@ class Stores(Protocol):
         """Move a closed store, which was dropped by order, to the trash; no error if there is none."""
         ...
 
+    def move_out(self, partition: int, replica: int) -> None:
+        """Move a closed store to a folder in which it stays until an operator deletes it."""
+        ...
+
     def discard(self, partition: int, replica: int) -> None:
         """Delete a closed store so that it is rebuilt from the log. A missing store is no error."""
         ...

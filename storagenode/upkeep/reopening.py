@@ -17,7 +17,7 @@ from typing import Final
 from trizone.cluster.runtime.pace import Pace
 from trizone.dynamo.codec import CorruptItem
 from trizone.storagenode.core.log_errors import LogBroken, LogCorrupt
-from trizone.storagenode.core.store_errors import DAMAGE, StoreError, StoreLocked, is_out_of_space
+from trizone.storagenode.core.store_errors import DAMAGE, StoreError, StoreLocked, is_out_of_space, is_system_call_error
 from trizone.storagenode.replicas.health import LOG_FAULTS, Damage, Found
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.node_parts import NodeParts
@@ -103,6 +103,8 @@ class Reopening:
                 raise
             if not hosted.dropped:
                 _log.error("partition %d cannot be rebuilt from its checkpoint: %s", hosted.partition_id, error)
+            if is_system_call_error(error) or isinstance(error.__cause__, OSError):  # which proves no damage
+                return
         finally:
             reopened.discard()
         if hosted.store.is_stand_in:

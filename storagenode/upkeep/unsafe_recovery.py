@@ -25,7 +25,7 @@ from trizone.cluster.runtime.files import read_file
 from trizone.replication.effects import HardState
 from trizone.replication.membership import Member, Membership
 from trizone.replication.reconfiguration import forced_entries
-from trizone.storagenode.core.identity import FILE_NAME, Identity
+from trizone.storagenode.core.identity import FILE_NAME, Identity, unknown_mark
 from trizone.storagenode.log.node_log import NodeLog, RecoveredReplica
 from trizone.storagenode.log.segments import has_log
 from trizone.storagenode.replicas.health import WHOLE, Damage, Found, step
@@ -74,7 +74,11 @@ class StoppedNode:
         if content is None or not has_log(disk, f"{data}/log"):
             raise RecoveryRefused(f"{data} holds no storage node's log: there is nothing to go on with.")
         identity = msgspec.json.decode(content, type=Identity)
+        if mark := unknown_mark(identity):
+            raise RecoveryRefused(f"{data} belongs to a newer version of Trizone {mark}.")
         self.node = identity.node
+        self.damaged: list[int] = []
+        """The partitions whose only store on this node has failed its check in `set_aside_newer_states`."""
         self._stop = stop_files.last_stop(disk, data)
 
         def before_writing(flushes: int) -> None:
@@ -111,7 +115,11 @@ class StoppedNode:
         snapshots = self._snapshots()
         for survivor in self.check(orders):
             # Forget recorded damage. A replica that differed from the lost ones would wait for a repair from them.
-            healths.pop(survivor.replica, None)
+            # A store that is the only copy must still be verified, which it can do alone.
+            health = healths.pop(survivor.replica, WHOLE)
+            ids = survivor.partition, survivor.replica
+            if health.is_worse_than_checkpoint and stores and Custody(stores, snapshots, self._log).is_kept(ids):
+                healths[survivor.replica] = health
             epoch = survivor.epoch + AHEAD
             member, version = Member(survivor.replica, self.node), survivor.membership.version + AHEAD
             recovered = RecoveredCommand(
@@ -181,7 +189,9 @@ class StoppedNode:
             save_healths(self._disk, self._data, healths)
         for ids in kept:
             found, state = self._found[ids[0]], _checkpointed(custody, ids)
-            if state is not None and state.position > found.last_position:
+            if state is None:
+                self.damaged.append(found.partition)
+            elif state.position > found.last_position:
                 self._restart_log(found, state)
         self._flush()
 

@@ -12,7 +12,7 @@ KEEPING, STORES = "storagenode/storage/checkpoints/keeping.py", "storagenode/sto
 GUARDED = {
     # A use, as a pattern of its source text, and the files that implement it for `Custody`.
     r"(?!.*custody\.).*\.revoke": {KEEPING},
-    r".*stores(\(.*\))?\.(discard|retire|roll_back|reopen|forget_checkpoint)": set(),
+    r".*stores(\(.*\))?\.(discard|retire|move_out|roll_back|reopen|forget_checkpoint)": set(),
     r"remove_record": {KEEPING, STORES},
     r"roll_back|write_metas": {STORES, "storagenode/storage/checkpoints/record.py"},
     r"(?!.*custody\.).*\.(is_relied_on|base_position) =": {KEEPING},

@@ -94,6 +94,13 @@ def _accept_loss(node: StoppedNode, folder: str, settings: StorageNodeSettings) 
             f"The stores or snapshots of {counted(len(newer), 'partition')} may be newer than the log. They are now in "
             f"{folder}/trash, which the node empties after a day, or in {folder}/forgotten."
         )
+    if node.damaged:
+        print(
+            f"The stores of partitions {', '.join(map(str, node.damaged))} are damaged, and need another node's copy. "
+            "If this folder was copied file by file while its node was written, no node may have one: copy it again "
+            "from the stopped cluster, or restore a backup.",
+            file=sys.stderr,
+        )
     accept_loss(LocalDisk(), folder, settings.cluster_id)
     print(f"Node {settings.name} votes again with the data that it has, once it is started.")
 

@@ -78,7 +78,7 @@ class Checkpoints:
         self._counted_to = 0  # the last transaction that `_freed` includes
         self._synced_bytes = 0  # the file's size at its last sync
         self._suspensions = 0
-        self._names_are_durable = False
+        self._names_are_durable = self._write_has_failed = False
         self._failure: StoreBroken | None = None
 
     @property
@@ -175,7 +175,11 @@ class Checkpoints:
             previous = self._pin = self._pin or pin
             try:
                 with self._remembering_failure():
+                    is_retry, self._write_has_failed = self._write_has_failed, True
                     write_record(self._disk, self._folder, record)
+                    if is_retry:  # the last attempt may have created the file, and not synced its name
+                        self._disk.sync_directory(self._folder)
+                    self._write_has_failed = False
                 self._pin, self.recorded, self.base_position = pin, pin.id(), base_position
                 self.taken += 1
             finally:

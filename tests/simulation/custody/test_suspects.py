@@ -94,6 +94,19 @@ def test_a_passing_read_error_does_not_replace_the_checkpoint_by_the_doubted_sta
     tell(story)
 
 
+@pytest.mark.parametrize("number", [errno.EMFILE, errno.ENOMEM, errno.EROFS], ids=errno.errorcode.get)
+def test_stores_that_cannot_be_opened_for_a_while_still_count_as_copies(number):
+    async def story(scene):
+        with patch.object(LmdbStores, "reopen", side_effect=OSError(number, "it passes")):
+            doubt(scene, *scene.nodes)
+            for _ in range(20):
+                await asyncio.sleep(0.5)
+                assert all(has_own_state(scene, each) for each in scene.nodes)
+        await scene.wait_for_all(scene.has_one_copy)
+
+    tell(story)
+
+
 def test_a_store_that_fails_stays_while_no_peer_answers_and_is_tried_again_after_a_restart():
     async def story(scene):
         first, *others = scene.nodes

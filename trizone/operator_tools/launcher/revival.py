@@ -49,7 +49,8 @@ def advice_for_a_copy(data: Path) -> str:
     return (
         "Most storage nodes have stopped, for the reasons above. If this directory was copied while its cluster ran, "
         "their logs are of different moments, and no disk is at fault: do not empty their folders. Stop the original "
-        f"and copy it again, or give up the last writes for each stopped NODE: {recover}"
+        "and copy it again, since large stores do not survive a copy under writes. Without those, you can instead "
+        f"give up the last writes for each stopped NODE: {recover}"
     )
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from contextlib import closing
 from pathlib import Path
 
 import pytest
@@ -13,6 +14,9 @@ from trizone.replication.membership import Member, Membership
 from trizone.replication.messages import Entry
 from trizone.storagenode.core.identity import start_identity
 from trizone.storagenode.log.node_log import NodeLog
+from trizone.storagenode.replicas.health_file import load_healths
+from trizone.storagenode.storage.lmdb_stores import LmdbStores
+from trizone.storagenode.storage.store import Applied, WriteBatch
 from trizone.storagenode.upkeep.unsafe_recovery import AHEAD, RecoveryRefused, StoppedNode, Survivor, risk
 
 SEGMENT_BYTES = 1 << 20
@@ -99,3 +103,34 @@ def test_the_risk_is_told_by_names() -> None:
     said = risk(survivor, {2: "b-1", 3: "c-1"}.__getitem__)
     assert "from position 42 of replica 11" in said
     assert "only b-1 and c-1 acknowledged" in said
+
+
+def only_copy(data, partition, position):
+    """Give replica 11 a store whose checkpoint is relied on, and return the node's stores."""
+    stores = LmdbStores(DISK, f"{data}/partitions", f"{data}/trash", lambda: 0.0)
+    with closing(stores.open(partition, 11)) as store:
+        store.write(WriteBatch(Applied(position, 4)))
+        store.checkpoints.is_relied_on = True
+        store.checkpoints.begin(position)()
+    return stores
+
+
+def test_an_accepted_loss_keeps_every_only_copy_and_has_it_verified_even_if_it_is_forced(data):
+    only_copy(data, 99, 5)
+    only_copy(data, 8, 1)
+    stores = only_copy(data, 7, 5)
+    next(Path(data).glob(f"partitions/{8:016x}-*/data.mdb")).write_bytes(b"torn" * 4096)
+    with closing(StoppedNode(DISK, data, SEGMENT_BYTES)) as node:
+        assert (node.set_aside_newer_states(stores), node.damaged) == ([99], [8])
+        node.lead_alone([(7, 11)], stores)
+    assert stores.existing() == [(7, 11), (8, 11)]
+    assert any(Path(data).glob(f"forgotten/{99:016x}-*/data.mdb"))
+    assert survivors(data)[7].last_position == 6
+    assert load_healths(DISK, data)[11].is_worse_than_checkpoint
+
+
+def test_the_folder_of_a_later_release_is_refused(data):
+    path = Path(data, "identity.json")
+    path.write_text(path.read_text().replace('"cluster"', '"cluster (packed: it needs release 0.9.0 or later)"'))
+    with pytest.raises(RecoveryRefused, match=r"needs release 0\.9\.0"):
+        StoppedNode(DISK, data, SEGMENT_BYTES)
