@@ -91,7 +91,7 @@ class Dataset:
             folder.rename(self.folder)
 
     def _load(self, cluster: ServerCluster) -> None:
-        """Fill the tables, and leave the nodes as they are at rest: with snapshots and a short log."""
+        """Fill the tables, and leave the nodes as they are at rest: with a short log."""
         segment_bytes = self.segment_bytes
         settings = {"log_segment_bytes": segment_bytes, "snapshot_log_bytes": segment_bytes, "log_keep_seconds": 1}
         with cluster.running(settings):

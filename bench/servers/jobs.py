@@ -37,10 +37,12 @@ def _scrub(cluster: ServerCluster, _: int) -> Progress:
         time.sleep(POLL_S)
 
 
-def _remove_snapshots(cluster: ServerCluster, _: Mapping[str, object]) -> None:
-    """Make the nodes take new snapshots, as they do for a replica with a trimmed log and none."""
+def _remove_snapshots(cluster: ServerCluster, settings: dict[str, object]) -> None:
+    """Make the nodes take new snapshots, as they do for a small store with a trimmed log and none."""
     for node in NODES:
         shutil.rmtree(cluster.folder / node / "data/snapshots")
+        if "0.7.0" in (cluster.folder / node / "data/identity.json").read_text():  # older releases lack the setting
+            settings["large_store_bytes"] = 1 << 50
 
 
 def _snapshots(cluster: ServerCluster, _: int) -> Progress:
@@ -182,7 +184,7 @@ def _streams(operation: str, **body: object) -> Any:
 
 
 class ServerJob(NamedTuple):
-    """`run` gets the number of the table's items. `prepare` gets the stopped cluster, and the nodes' settings.
+    """`run` gets the number of the table's items. `prepare` gets the stopped cluster, and the settings to change.
 
     `upkeep` names the settings that return to their defaults. Such a job begins by itself when the nodes start.
     Its counts then include the start, unless it can tell what it has done since, and `counts_start` is False.
@@ -192,7 +194,7 @@ class ServerJob(NamedTuple):
     run: Callable[[ServerCluster, int], Progress]
     table: str = LARGE
     upkeep: tuple[str, ...] = ()
-    prepare: Callable[[ServerCluster, Mapping[str, object]], None] | None = None
+    prepare: Callable[[ServerCluster, dict[str, object]], None] | None = None
     late: str = ""
     begin: Callable[[ServerCluster, int], None] | None = None
     counts_start: bool = True
