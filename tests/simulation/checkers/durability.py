@@ -199,7 +199,9 @@ class Durability:
 
     def _is_damaged(self, replica: _Replica) -> bool:
         has_damaged_snapshot = any(name.startswith(replica.name) for name in self._damaged_snapshots)
-        return has_damaged_snapshot or self._store_disk.is_damaged(replica.data)
+        # No trimming goes beyond the recorded position, so these entries were in a frame that was damaged.
+        has_lost_frames = replica.log.positions.first - 1 > replica.log.snapshot_position and self._log.is_damaged
+        return has_damaged_snapshot or has_lost_frames or self._store_disk.is_damaged(replica.data)
 
     def _snapshots_of(self, replica: _Replica) -> Iterator[DurableSnapshot]:
         """Yield the snapshots that are bases. A start deletes a download that the log does not record."""

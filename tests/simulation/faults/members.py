@@ -6,6 +6,7 @@ Disks are lost in one zone of a run alone (`Storm.unlucky_zone`), so that a majo
 from __future__ import annotations
 
 from collections.abc import Callable, Coroutine
+from contextlib import suppress
 from typing import TYPE_CHECKING, Any, Final
 
 from tests.simulation.faults.disks import unlucky_node
@@ -78,7 +79,8 @@ async def call_admin(cluster: SimulatedCluster, method: str, request: Any) -> by
     answer: list[bytes] = []
 
     async def ask(call: UnaryHandler) -> None:
-        answer.append(await call(request.SerializeToString()))
+        with suppress(OSError):  # its disk fails, which a real caller would get as an error
+            answer.append(await call(request.SerializeToString()))
 
     asked = member.process.start(ask(member.service._server.handlers.unary[method]))
     await until(lambda: asked.done() or not member.up, 2.0)

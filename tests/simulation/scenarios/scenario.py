@@ -234,6 +234,10 @@ class Scenario(ABC):
                     moves.add(each.id)
                 if any(place.log_only for place in each.replicas):
                     moves.add(each.id)
+            for member in cluster.nodes:
+                # A read would apply these. Each waits for 3 s, so many partitions may never all be level at once.
+                for hosted in [each for each in member.hosted_all() if each.applying.entries and each.may_apply_late]:
+                    member.process.call(hosted.applying.flush)
             only_moves_left |= bool(moves) and all_served(cluster) and converged(cluster, except_for=moves)
             return converged(cluster)
 
