@@ -58,6 +58,11 @@ class FrameFiles:
         self.fresh = 0
         """From this segment on, no file holds anything of an earlier segment. 0: that is not known of any."""
 
+    @property
+    def room(self) -> int:
+        """The unused bytes of the segment that is being written."""
+        return self._capacity - self._end
+
     def write(self, batch: Batch) -> None:
         """Write and sync a batch, and set its `place`. Raises LogFull, which allows a retry, or LogBroken for good."""
         if self._broken is not None:

@@ -102,6 +102,7 @@ class NodeLog:
         self._appended_before: dict[int, int] = {}  # its value when the current segment began
         self._in_full_segments: dict[int, dict[int, int]] = {}  # by segment, what each partition appended to it
         self._batches_taken = self._batches_indexed = 0
+        self._half_read: tuple[int, int, bytes] | None = None  # a frame above the usual size: segment, start, body
 
     @classmethod
     def open(
@@ -308,7 +309,7 @@ class NodeLog:
                     return tuple(entries)
             segment, offset = segment_and_offset(locations[at])
             try:
-                start, body = self._files.read(segment, offset)
+                start, body = self._frame_at(segment, offset)
             except LogCorrupt:
                 if not (entries and up_to_damage):
                     raise
@@ -320,6 +321,8 @@ class NodeLog:
                 entries.append(entry)
                 room -= len(entry.payload) + HEADER_BYTES
                 at += 1
+                if offset + HEADER_BYTES + len(entry.payload) == start + len(body) and len(body) > BATCH_BYTES_MAX:
+                    self._half_read = None
                 if room <= 0:
                     return tuple(entries)
                 if at >= len(locations):
@@ -327,6 +330,18 @@ class NodeLog:
                 next_segment, offset = segment_and_offset(locations[at])
                 if next_segment != segment or not start <= offset < start + len(body):
                     break
+
+    def _frame_at(self, segment: int, offset: int) -> tuple[int, bytes]:
+        """Return the start and verified body of a record's frame. Raises as `read`.
+
+        One of `rewrite_entries` can be far larger than a read, so it is kept until its end is read or it is trimmed.
+        """
+        if (kept := self._half_read) is not None and kept[0] == segment and 0 <= offset - kept[1] < len(kept[2]):
+            return kept[1:]
+        start, body = self._files.read(segment, offset)
+        if len(body) > BATCH_BYTES_MAX:
+            self._half_read = segment, start, body
+        return start, body
 
     def _locations(self, partition: int, position: int) -> tuple[array[int], int]:
         """Return consecutive locations of a partition, and the place of `position` among them. Raises as `read`."""
@@ -412,6 +427,8 @@ class NodeLog:
         """
         segment = min(segment, self._files.segment)
         trimmed: dict[int, int] = {}
+        if (kept := self._half_read) is not None and kept[0] < segment:
+            self._half_read = None
         with self._indexing:
             self._files.oldest = max(self._files.oldest, segment)
             for partition, replica in self._index.replicas.items():
@@ -452,6 +469,11 @@ class NodeLog:
     def low_on_space(self) -> bool:
         """Whether the reserve is not whole: growing writes should be refused until `fill_reserve` succeeded."""
         return self._segments.low
+
+    @property
+    def allocated_room(self) -> int:
+        """About the size of the largest frame that needs no more of the disk, after those that are pending."""
+        return max(self._files.room, self._segments.next_bytes if self._segments.spares else 0) - self.pending_bytes
 
     @property
     def size(self) -> int:

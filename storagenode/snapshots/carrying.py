@@ -3,14 +3,17 @@
 The log is trimmed from its start, and only where snapshots or checkpoints cover it (`trimming.py`). A replica is
 *stuck* if it can take neither: it has no usable store, as when that refuses even unapplied entries, or its copies fail.
 All entries that it needs are *carried* forward in one frame, which a crash leaves either whole or not at all.
+No later record is written before that frame, so it must fit on the disk for certain.
 """
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from typing import Final
 
 from trizone.replication.messages import Entry
 from trizone.storagenode.core.log_errors import LogCorrupt, LogTrimmed
+from trizone.storagenode.log.records import HEADER_BYTES
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.incidents import ReplicaWork
 from trizone.storagenode.replicas.node_parts import NodeParts
@@ -28,19 +31,28 @@ RETRY_GROWTH: Final = 9 / 8
 class EntryCarrier:
     """Carries the entries of a node's stuck replicas. `keeper.py` calls it while the log is over half full."""
 
-    def __init__(self, parts: NodeParts) -> None:
+    def __init__(self, parts: NodeParts, trim: Callable[[], None]) -> None:
         self._parts = parts
+        self._trim = trim
+        self._carried = 0  # the bytes of this pass, which the measured free space may not show yet
         self._log = parts.log
         self._tried: dict[int, tuple[int, int]] = parts.replicas.notes()  # the first position, and the pinned bytes
 
-    async def carry(self) -> bool:
-        """Carry the entries of each stuck replica for which that pays, and return whether there was any."""
-        has_carried = False
+    async def carry(self) -> None:
+        """Carry the entries of each stuck replica for which that pays and fits, and have the log trimmed after each."""
+        self._carried = 0
         for hosted in list(filter(_is_stuck, self._parts.replicas)):
-            has_carried |= not hosted.dropped and await self._carry(hosted)
-        if has_carried:
-            await self._parts.flusher.flushed()
-        return has_carried
+            if not hosted.dropped and await self._carry(hosted):
+                await self._parts.flusher.flushed()
+                self._trim()
+
+    def _room(self) -> int:
+        """Return the size of the largest frame that leaves as much room again for deletes."""
+        parts = self._parts
+        if parts.flusher.full:
+            return 0
+        spare = 0 if parts.space.short else parts.space.free - parts.settings.disk_reserve_bytes - self._carried
+        return min(max(self._log.allocated_room, spare) // 2, CARRIED_BYTES_MAX)
 
     async def _carry(self, hosted: HostedReplica) -> bool:
         log, partition = self._log, hosted.partition_id
@@ -52,11 +64,13 @@ class EntryCarrier:
             return False
         self._tried[partition] = start
         try:
-            entries = await self._parts.reader.read(partition, first, min(pinned // FREED_PER_BYTE, CARRIED_BYTES_MAX))
+            entries = await self._parts.reader.read(partition, first, min(pinned // FREED_PER_BYTE, self._room()))
         except (LogTrimmed, LogCorrupt):  # the scrub reports the damage
             return False
-        if hosted.dropped or not entries or not self._is_whole_tail(hosted, entries):
+        size = sum(HEADER_BYTES + len(entry.payload) for entry in entries)
+        if hosted.dropped or not 0 < size <= self._room() or not self._is_whole_tail(hosted, entries):
             return False
+        self._carried += size
         del self._tried[partition]
         plain = self._parts.plain
         if plain.is_watched and any(map(may_show_items, entries)) and plain.found():
@@ -77,11 +91,11 @@ class EntryCarrier:
         return (first, pinned) if 2 * pinned > offsets[log.current_segment] else None
 
     def _is_whole_tail(self, hosted: HostedReplica, entries: tuple[Entry, ...]) -> bool:
-        """Return whether the replica's log has not changed during the read, and ends with these entries."""
+        """Return whether the replica's log ends with these entries. A leader may have replaced some during the read."""
         replica, last = hosted.replica, entries[-1]
         is_kept = max(self._log.first_position(hosted.partition_id), replica.first_position) <= entries[0].position
         is_last = replica.last_position == replica.durable == last.position
-        return is_kept and is_last and replica.epoch_at(last.position) == last.epoch
+        return is_kept and is_last and all(replica.epoch_at(each.position) == each.epoch for each in entries)
 
 
 def _is_stuck(hosted: HostedReplica) -> bool:

@@ -72,7 +72,7 @@ class SnapshotKeeper:
         self._is_rebuilding_peer = False  # whether a follower waited for a snapshot at the last poll
         self._compactor = Compactor(parts, copier, lambda hosted: self._rests(hosted) and not self._is_rebuilding_peer)
         self._grown_at: dict[int, tuple[int, float]] = parts.replicas.notes()  # its last position, and since when
-        self._carrier = EntryCarrier(parts)
+        self._carrier = EntryCarrier(parts, trimmer.trim)
         self._was_asked = asyncio.Event()
         self._taken = asyncio.Event()
 
@@ -122,8 +122,8 @@ class SnapshotKeeper:
                 await self._take(paying.popleft())
             self._trimmer.trim()
             self._poll_followers()
-        if self._trimmer.fullness() > KEEP_FOR_ALL and await self._carrier.carry():
-            self._trimmer.trim()
+        if self._trimmer.fullness() > KEEP_FOR_ALL:
+            await self._carrier.carry()
         segment = self._log.current_segment
         await self._compactor.compact(until=lambda: self._was_asked.is_set() or self._log.current_segment > segment)
 

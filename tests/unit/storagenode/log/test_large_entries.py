@@ -2,12 +2,16 @@
 
 from __future__ import annotations
 
+from unittest.mock import patch
+
 import pytest
 
 from tests.support.simulated.disk import SimulatedDisk
 from tests.unit.storagenode.log.samples import REPLICA, SEGMENT, P, Q, entries, flush, open_log
 from trizone.replication.messages import Entry
 from trizone.storagenode.log import LogFull, NodeLog
+from trizone.storagenode.log.frame_files import FrameFiles
+from trizone.storagenode.log.node_log import BATCH_BYTES_MAX
 
 LARGE = 3 * SEGMENT
 
@@ -100,3 +104,15 @@ def test_the_state_of_very_many_partitions_may_be_larger_than_a_segment(disk: Si
     again, recovered = open_log(disk)
     assert set(recovered.replicas) == {P, Q, *many}
     assert again.last_position(P) == last
+
+
+def test_a_replay_of_rewritten_entries_reads_their_frame_once_and_then_lets_it_go(log: NodeLog) -> None:
+    written = entries(4, 100, size=BATCH_BYTES_MAX // 50)
+    log.append_entries(P, written)
+    flush(log)
+    log.rewrite_entries(P, written)
+    flush(log)
+    with patch.object(FrameFiles, "read", autospec=True, side_effect=FrameFiles.read) as read:
+        for replays in (1, 2):
+            assert tuple(log.read(P, each.position, 1)[0] for each in written) == tuple(written)
+            assert read.call_count == replays
