@@ -109,10 +109,10 @@ class ArchiveFeeds:
     def must_give_up(self, feed: Feed) -> bool:
         """Return whether this feed must give up its backlog.
 
-        It must if its table fills a disk, unless it is tiny. Over the node's limit, the table with the most goes first.
+        It must if its table fills a disk, unless that frees little. Over the node's limit, the table with most goes.
         """
         is_tiny = self.backlogs[feed] < min(MEASURED_BYTES, feed.hosted.store.space().live // TINY_SHARE)
-        if not is_tiny and self._blame.must_yield(feed.hosted):
+        if not (is_tiny or feed.is_streamed) and self._blame.must_yield(feed.hosted):
             return True
         if sum(self.backlogs.values()) <= self._settings.archive_backlog_bytes:
             return False

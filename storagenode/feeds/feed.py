@@ -46,6 +46,12 @@ class Feed:
         fill = self.reader.fill
         return fill is not None and fill.done and self.confirmed >= fill.position
 
+    @property
+    def is_streamed(self) -> bool:
+        """Whether a stream keeps the changes that wait for this reader too, so that giving them up frees nothing."""
+        ranges, position = self.hosted.partition.readers.streams.values(), self.confirmed
+        return any(each.trimmed <= position for each in ranges)
+
     def wants(self) -> int | None:
         """The position after which to read; None if there is no room for more."""
         return None

@@ -153,7 +153,7 @@ class RegionFeed(Feed):
     def give_up(self) -> bytes | None:
         """Return the entry that cuts the region off, if it has stalled and the table is stopped."""
         hosted, now = self.hosted, self._clock.boottime()
-        if now - self._advanced_at < STALLED_S or not self._is_stopped(hosted):
+        if now - self._advanced_at < STALLED_S or self.is_streamed or not self._is_stopped(hosted):
             return None
         now_ms = int(self._clock.wall() * 1000)
         oldest_ms = reads.oldest_change_ms(hosted.store, self.confirmed, now_ms)

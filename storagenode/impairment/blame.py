@@ -100,6 +100,6 @@ def _remedy(table: Table) -> str:
     if table.internal:
         return _ADD_SPACE.capitalize()
     if table.streams:
-        stream = f"disable its stream and run trizone table discard-stream {table.name}"
+        stream = f"free its stream with trizone table discard-stream {table.name}"
         return f"Delete items or the table, {stream}, {_ADD_SPACE}"
     return f"Delete items or the table, {_ADD_SPACE}"

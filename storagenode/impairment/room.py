@@ -34,6 +34,9 @@ from trizone.storagenode.storage.custody import is_relied_on
 FILE_NAME: Final = "room"
 QUIET_INTERVAL_S: Final = 2.0
 """A crowded disk is measured this often even if nothing is written."""
+BURST_BYTES: Final = 256 << 20
+BURST_INTERVAL_S: Final = 0.025
+"""With so few free bytes, the log's growth is looked at this often."""
 COST_PER_BYTE: Final = 8
 """A byte that is logged or stored costs at most half of this in slack: itself, its snapshot, and two copies."""
 
@@ -52,7 +55,7 @@ class RecoveryRoom:
             self._saved = {}
         self._has_had_room = self._saved is not None
         self._judge = GrowthJudge(self._saved or {})
-        self._is_saving = False
+        self._is_saving = self._watches_bursts = False
         self._is_in_doubt = True  # whether the last measurement may be outdated even without writes
         self._watched_at = self._measured_at = -inf
         self._free = self._logged = 0  # at the last measurement
@@ -62,24 +65,43 @@ class RecoveryRoom:
     def _is_enforced(self) -> bool:
         return self._has_had_room and self._parts.settings.keep_room_to_recover
 
+    @property
+    def _fears_bursts(self) -> bool:
+        space = self._parts.space
+        return space.free < BURST_BYTES and not space.short
+
     def watch(self, now: float) -> None:
         """Measure the stores and judge the tables, if that is due."""
-        parts, space = self._parts, self._parts.space
-        since, self._watched_at = self._watched_at, now
-        used = max(self._free - space.free, 0) + parts.flusher.flushed_bytes - self._logged
+        space = self._parts.space
+        used = max(self._free - space.free, 0) + self._parts.flusher.flushed_bytes - self._logged
         is_due = self._is_in_doubt and now - self._measured_at >= QUIET_INTERVAL_S
-        if is_due or (used and used * COST_PER_BYTE > space.budget.slack) or (used and self._judge.ceilings):
-            self._measure(since, now)
+        if is_due or (used and (used * COST_PER_BYTE > space.budget.slack or self._judge.ceilings)):
+            self._measure(space.free, now)
+        self._watched_at = now
+        if not self._watches_bursts and self._fears_bursts:
+            self._watches_bursts = True
+            self._parts.tasks.essential(self._watch_bursts())
 
-    def _measure(self, since: float, now: float) -> None:
+    async def _watch_bursts(self) -> None:
+        """Measure between two calls of `watch` too, while a bulk load could cross the whole margin in that time."""
+        parts = self._parts
+        while self._fears_bursts:
+            budget, logged = parts.space.budget, parts.flusher.flushed_bytes - self._logged
+            if logged >= max(budget.allowance, budget.slack // COST_PER_BYTE):
+                self._measure(self._disk.free(parts.settings.data), parts.clock.boottime())
+            await asyncio.sleep(BURST_INTERVAL_S)
+        self._watches_bursts = False
+
+    def _measure(self, free: int, now: float) -> None:
         parts, space, topology = self._parts, self._parts.space, self._parts.topology()
-        self._measured_at, self._free, self._logged = now, space.free, parts.flusher.flushed_bytes
+        since = max(self._watched_at, self._measured_at)
+        self._measured_at, self._free, self._logged = now, free, parts.flusher.flushed_bytes
         stores = [self._size_of(hosted, topology) for hosted in parts.replicas if not hosted.replica.log_only]
-        free = space.free + space.trash_bytes - parts.settings.disk_reserve_bytes
+        free += space.trash_bytes - parts.settings.disk_reserve_bytes
         log = parts.log.segment_offsets().get(parts.log.current_segment, 0)
         is_crowded = space.is_crowded
         budget = space.budget = budget_of(stores, free=free, log=log, keeps_room=parts.settings.keep_room_to_recover)
-        space.log_yields = log > budget.log_room
+        space.log_share = log / max(budget.log_room, 1)
         is_settled = all(each.is_settled for each in stores)
         self._has_had_room |= budget.slack >= 0 and is_settled
         if self._is_enforced:
@@ -102,7 +124,7 @@ class RecoveryRoom:
         if is_relied_on(hosted.store):
             owed = 0 if snapshot is None else -snapshot.manifest.size
         else:
-            owed = live if snapshot is None else max(0, live - snapshot.manifest.store_bytes)
+            owed = live if snapshot is None else max(0, live - snapshot.manifest.content_bytes)
         return StoreSize(hosted.partition_id, owner, file, live, owed, hosted.health == WHOLE)
 
     def _publish(self) -> None:

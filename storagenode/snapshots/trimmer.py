@@ -27,6 +27,8 @@ from trizone.storagenode.snapshots.trimming import (
 from trizone.storagenode.space.growth import COPIES
 from trizone.storagenode.storage.custody import is_relied_on
 
+URGENT_LOG_SHARE: Final = 1.5
+"""Of its part of the disk (`space/growth.py`), which is half of what the disk can spare."""
 LIVE_TIMEOUT_S: Final = 5.0
 """A node that answered a beat (the heartbeat between two nodes) within this time is live."""
 
@@ -120,8 +122,11 @@ class LogTrimmer:
         """Return the log's size as a share of its bound; at least `KEEP_FOR_LIVE` if the disk lacks room for it.
 
         A shortage thus stops keeping entries for dead followers, but does not by itself make `is_urgent` true.
+        A log that is about to cause one does.
         """
         share = self._log.size / self._space.log_bound
+        if self._space.log_share > URGENT_LOG_SHARE and not self._space.short:
+            return max(share, 1.0)
         return max(share, KEEP_FOR_LIVE) if self._space.short or self._space.log_yields else share
 
     def trim(self) -> None:

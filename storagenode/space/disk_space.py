@@ -48,8 +48,8 @@ class DiskSpace:
         """The log's size above which growing writes are refused. The log's trimmer adapts it to the data."""
         self.budget = DiskBudget()
         """As of the last measurement of the stores (`impairment/room.py`)."""
-        self.log_yields = False
-        """Whether the log takes more than its part of the budget, and must keep only what the replicas need."""
+        self.log_share = 0.0
+        """The size of the log's full segments, divided by their part of that budget."""
         first_size = node_ballast_bytes(settings.log_segment_bytes, FIRST_LOG_SEGMENT_BYTES)
         self.ballast = Ballast(disk, settings.data, first_size)
         self.is_lending = False
@@ -80,6 +80,11 @@ class DiskSpace:
     def is_crowded(self) -> bool:
         """Whether the disk is about to lose its room to recover (`growth.py`)."""
         return self.budget.slack < 0
+
+    @property
+    def log_yields(self) -> bool:
+        """Whether the log takes more than its part, and must keep only what the replicas need."""
+        return self.log_share > 1
 
     @property
     def is_low(self) -> bool:

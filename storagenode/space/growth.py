@@ -23,8 +23,10 @@ WORKING_BYTES_MAX: Final = 1 << 30
 """This part of the space that a node has or could get, but at most so much, is always left to its log."""
 MARGIN_SHARE: Final = 8
 """The margin is the log's part again, and this part of the room to recover."""
+DISTANCE_PARTS: Final = 4
+"""Where all stores are small, the margin is wider: room and margin together are at least so many of the log's parts."""
 ALLOWANCE_SHARE: Final = 4
-"""The growing tables share this part of the margin before they are judged."""
+"""The growing tables share this part of the usual margin before they are judged."""
 NOISE_BYTES: Final = 24 << 10
 """A few pages. Less growth than this says nothing about a table."""
 STEPS_MIN: Final = 2
@@ -32,7 +34,7 @@ STEPS_MIN: Final = 2
 SLOW_FACTOR: Final = 8
 """A table that grows this many times slower than another is not the cause."""
 LIFT_SHARE: Final = 4
-"""Ceilings stay until this part of the room to recover is free beyond the margin, so that writes do not flap."""
+"""Ceilings stay until this part of room and margin is free beyond them, so that writes do not flap."""
 
 
 class StoreSize(NamedTuple):
@@ -58,6 +60,8 @@ class DiskBudget(NamedTuple):
     """What is left beyond the margin once the log is trimmed. The disk is crowded if this is negative."""
     log_room: int = 0
     """How much the log's full segments may take."""
+    allowance: int = 0
+    """By how much the tables may grow together on a crowded disk before they are judged."""
 
 
 class Ceiling(NamedTuple):
@@ -70,13 +74,15 @@ class Ceiling(NamedTuple):
 def budget_of(stores: Sequence[StoreSize], *, free: int, log: int, keeps_room: bool = True) -> DiskBudget:
     """Return the budget, given the bytes that are `free` above the last reserve, and those of the log's full segments.
 
-    The log yields before a table is refused, so it counts as room. It may take half of what the disk can spare.
+    The log yields before a table is refused, so it counts as room, up to half of what the disk can spare.
     """
     needed = COPIES * max((each.live for each in stores), default=0) + sum(each.owed for each in stores)
     needed = max(needed, 0) if keeps_room else 0
     working = min(max(free + log + sum(each.file for each in stores), 0) // WORKING_SHARE, WORKING_BYTES_MAX)
-    margin, spare = working + needed // MARGIN_SHARE, free + log - needed
-    return DiskBudget(needed, margin, spare - working - margin, max(working, spare // 2))
+    usual, log_room = working + needed // MARGIN_SHARE, max(working, (free + log - needed) // 2)
+    margin = max(usual, DISTANCE_PARTS * working - needed)
+    slack = free + min(log, log_room) - needed - working - margin
+    return DiskBudget(needed, margin, slack, log_room, usual // ALLOWANCE_SHARE)
 
 
 @dataclass(slots=True)
@@ -104,7 +110,7 @@ class GrowthJudge:
             sizes[each.table] += each.live
         unsettled = {each.table for each in stores if not each.is_settled}
         grown = self._growth(stores)
-        has_room = budget.slack >= budget.needed // LIFT_SHARE and unsettled.isdisjoint(self.ceilings)
+        has_room = budget.slack * LIFT_SHARE >= budget.needed + budget.margin and unsettled.isdisjoint(self.ceilings)
         self.ceilings = {table: each for table, each in self.ceilings.items() if table in sizes and not has_room}
         self._stints = {table: each for table, each in self._stints.items() if table in sizes and budget.slack < 0}
         if budget.slack < 0 and grown:
@@ -137,7 +143,7 @@ class GrowthJudge:
         rates = {table: each.grown / (now - each.since) for table, each in stints.items() if now > each.since}
         fastest = max((rate for table, rate in rates.items() if stints[table].grown >= NOISE_BYTES), default=0.0)
         is_fast = sum(rates.values()) * SLOW_FACTOR >= min((each.rate for each in self.ceilings.values()), default=0.0)
-        allowance = max(NOISE_BYTES, budget.margin // (ALLOWANCE_SHARE * max(len(rates), 1)))
+        allowance = max(NOISE_BYTES, budget.allowance // max(len(rates), 1))
         for table, rate in rates.items():
             if (stint := stints[table]).grown >= allowance and stint.steps >= STEPS_MIN:
                 del stints[table]

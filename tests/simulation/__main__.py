@@ -24,6 +24,7 @@ from tests.simulation.harness.trace import Trace
 from tests.simulation.healing.scenario import draw_healing, run_healing
 from tests.simulation.identity.scenario import draw_identity, run_identity
 from tests.simulation.reach.handlers import entered_in, node_handlers, record_to, report
+from tests.simulation.room.scenario import draw_runaway, run_runaway
 from tests.simulation.scenarios.backups import BackupsPlan, run_backups
 from tests.simulation.scenarios.clocks import draw_clocks, run_clocks
 from tests.simulation.scenarios.encryption import draw_encryption, run_encryption
@@ -66,6 +67,7 @@ SCENARIOS = {
     "zones": (draw_zones, run_zones),
     "links": (draw_links, run_links),
     "cold": (draw_cold, run_cold),
+    "runaway": (draw_runaway, run_runaway),
 }
 """For each, the plan of a seed and the function that runs it."""
 HUNG_S = 1800
@@ -80,7 +82,7 @@ def main() -> int:
         default="storm",
         help="one cluster, several, a strong table, many splits, overload, triggers, backups, loads, keys, vectors, "
         "size, lazy partitions, wrong clocks, short storms that aim at recovery, clones and moves, sick nodes, "
-        "failing links, cold pages, distant zones, or absent and restored regions",
+        "failing links, cold pages, distant zones, a table that fills the disks, or absent and restored regions",
     )
     parser.add_argument("--first", type=int, default=1, help="the first seed")
     parser.add_argument("--count", type=int, default=20, help="how many seeds")

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import argparse
+import time
 
 from trizone.cli.status import define_tables
 from trizone.cli.table.backfill_options import add_backfill_commands
@@ -36,6 +37,7 @@ def define_table(table: Parser) -> None:
 
     discard = table.add_subcommand("discard-stream", "delete the records of a table's disabled streams now", _discard)
     discard.add_argument("table", metavar="NAME", help="the table's name")
+    discard.add_argument("--enabled", action="store_true", help="also replace the enabled stream by a new, empty one")
     add_target(discard)
 
     hot = table.add_subcommand("hot", "show the most used and most throttled keys of a table and its indexes", _hot)
@@ -60,7 +62,8 @@ def _discard(arguments: argparse.Namespace) -> None:
     from trizone.cluster.clients.commands import DiscardStreams
     from trizone.toolkit.client import client_for
 
-    for label in client_for(arguments).run(DiscardStreams(arguments.table)):
+    command = DiscardStreams(arguments.table, time.time() if arguments.enabled else 0.0)
+    for label in client_for(arguments).run(command):
         print(f"The stream {label} of table {arguments.table} is discarded.")
 
 

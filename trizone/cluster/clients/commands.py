@@ -30,7 +30,7 @@ from trizone.cluster.runtime.text_files import closest, suggestion
 from trizone.cluster.wire import admin_pb2, common_pb2
 from trizone.dynamo.errors import unavailable, validation
 from trizone.dynamo.journals import in_state
-from trizone.dynamo.table import Journal, Table, encode_table
+from trizone.dynamo.table import Journal, Table, encode_table, label_at
 from trizone.dynamo.throughput_limits import Mode
 
 PATH: Final = "/trizone/commands/"
@@ -119,23 +119,31 @@ class ThrottleTable(AdminCommand[bool], frozen=True):
 
 
 class DiscardStreams(AdminCommand[list[str]], frozen=True):
-    """Ends a table's disabled streams before their time, which frees their records. Returns their labels."""
+    """Ends a table's disabled streams before their time, which frees their records. Returns their labels.
+
+    With `renewed_at`, a time in seconds since the epoch, the enabled stream goes too, and a new one takes its place.
+    """
 
     table: str
+    renewed_at: Annotated[float, msgspec.Meta(ge=0, le=1 << 34)] = 0.0
 
     async def run(self, admin: AdminConnection) -> list[str]:
         """Remove them from the table's definition. Storage nodes trim a stream that is not listed there."""
         labels: list[str] = []
 
-        def without_disabled(old: Table) -> Table:
-            labels[:] = [each.label for each in old.streams if each.disabled]
+        def without_streams(old: Table) -> Table:
+            labels[:] = [each.label for each in old.streams if each.disabled or self.renewed_at]
             if not labels:
-                hint = " Disable its stream with UpdateTable first." if old.stream else ""
+                hint = " Disable its stream first, or add --enabled." if old.stream else ""
                 raise validation(f"Table {self.table} has no disabled stream.{hint}")
+            kept = old.stream
+            if kept is not None and self.renewed_at:
+                enabled = max(self.renewed_at, kept.enabled + 1)  # no two streams have one label
+                kept = replace(kept, label=label_at(enabled), enabled=enabled)
             attachments = {label: each for label, each in old.stream_attachments.items() if label not in labels}
-            return replace(old, streams=(old.stream,) if old.stream else (), stream_attachments=attachments)
+            return replace(old, streams=() if kept is None else (kept,), stream_attachments=attachments)
 
-        await _change_table(admin, self.table, without_disabled)
+        await _change_table(admin, self.table, without_streams)
         return labels
 
 

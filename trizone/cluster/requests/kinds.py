@@ -135,7 +135,7 @@ BY_TYPE: Final[dict[type, Kind]] = {
         "commits", lambda group: _keys_of_all(group.commits[:]), ends_transaction=True, needs_no_space=_always
     ),
     pb.Block: Kind("block", _outer_keys, needs_no_space=lambda block: not block.first_key, is_bulk=_always),
-    pb.IndexWrite: Kind("index_write", _row_keys),
+    pb.IndexWrite: Kind("index_write", _row_keys, needs_no_space=lambda op: not any(row.stored for row in op.rows)),
     # The journal's copy is on this region's disks already, and deletes that free space may follow it.
     # A write without rows stores attestations, for which a cursor waits before it frees space.
     pb.RegionalWrite: Kind("regional_write", _row_keys, needs_no_space=lambda op: op.from_journal or not op.rows),

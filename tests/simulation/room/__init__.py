@@ -1,0 +1,1 @@
+"""Tables that fill small disks, beside tables that must not notice."""
