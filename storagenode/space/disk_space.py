@@ -30,6 +30,10 @@ RETRY_SECONDS: Final = 0.5
 FAILURE_SECONDS: Final = 2 * RETRY_SECONDS
 """After a failed write the disk counts as short for this long. Free bytes reveal neither a quota nor a lack of inodes.
 """
+BULK_SECONDS: Final = 8.0
+"""Bulk loads need at least this long for the free space, so that the log is trimmed and their growth is judged."""
+BULK_AHEAD_S: Final = 0.02
+BULK_FREE_MIN: Final = 4 << 20
 
 T = TypeVar("T")
 
@@ -64,6 +68,7 @@ class DiskSpace:
         self._clock = clock
         self._failure = ""
         self._failed_until = float("-inf")
+        self._bulk_until = float("-inf")
         self._requested = 0  # the largest size that `request` has refused since the trash was last emptied
 
     @property
@@ -117,6 +122,16 @@ class DiskSpace:
         if log_is_short:
             return "the log cannot allocate its next segment"
         return self._failure if self._clock.boottime() < self._failed_until else ""
+
+    @property
+    def takes_bulk(self) -> bool:
+        """Whether the next write of a bulk load may run now. On an ample disk it always may."""
+        return self._bulk_until - self._clock.boottime() < BULK_AHEAD_S
+
+    def count_bulk(self, size: int) -> None:
+        """Record a write of a bulk load."""
+        free = max(self.free - self._settings.disk_reserve_bytes, BULK_FREE_MIN)
+        self._bulk_until = max(self._bulk_until, self._clock.boottime()) + BULK_SECONDS * size / free
 
     def write_failed(self, error: Exception) -> None:
         """Record that a write found no space, so that the disk counts as short for a while."""

@@ -19,8 +19,8 @@ from typing import Final, NamedTuple
 COPIES: Final = 2
 """A recovery writes a snapshot and a new store."""
 WORKING_SHARE: Final = 16
-WORKING_BYTES_MAX: Final = 1 << 30
-"""This part of the space that a node has or could get, but at most so much, is always left to its log."""
+WORKING_BYTES_MIN, WORKING_BYTES_MAX = 512 << 10, 1 << 30
+"""This part of the space that a node has or could get, within these limits, is always left to its log."""
 MARGIN_SHARE: Final = 8
 """The margin is the log's part again, and this part of the room to recover."""
 DISTANCE_PARTS: Final = 4
@@ -78,7 +78,8 @@ def budget_of(stores: Sequence[StoreSize], *, free: int, log: int, keeps_room: b
     """
     needed = COPIES * max((each.live for each in stores), default=0) + sum(each.owed for each in stores)
     needed = max(needed, 0) if keeps_room else 0
-    working = min(max(free + log + sum(each.file for each in stores), 0) // WORKING_SHARE, WORKING_BYTES_MAX)
+    whole = free + log + sum(each.file for each in stores)
+    working = min(max(whole // WORKING_SHARE, WORKING_BYTES_MIN), WORKING_BYTES_MAX)
     usual, log_room = working + needed // MARGIN_SHARE, max(working, (free + log - needed) // 2)
     margin = max(usual, DISTANCE_PARTS * working - needed)
     slack = free + min(log, log_room) - needed - working - margin

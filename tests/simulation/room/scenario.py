@@ -6,10 +6,12 @@ The bystander's overwrites must never fail. Once the runaway's items and backlog
 from __future__ import annotations
 
 import asyncio
+import logging
 from collections import Counter
 from contextlib import nullcontext
 from dataclasses import dataclass
 from random import Random
+from unittest.mock import patch
 
 from tests.simulation.harness.trace import Trace
 from tests.simulation.room.world import (
@@ -96,7 +98,8 @@ def run_runaway(seed, plan):
     regions = (EAST, WEST) if "absent region" in features else ()
     try:
         options = {"partitions": plan.partitions, "large_store_bytes": plan.large_store_bytes}
-        run_on_small_disks(story, seed=seed, regions=regions, has_keys=plan.encrypted, **options)
+        with patch.object(logging, "lastResort", logging.NullHandler()):  # a router logs each refusal
+            run_on_small_disks(story, seed=seed, regions=regions, has_keys=plan.encrypted, **options)
     except AssertionError as error:
         violations.append(str(error))
     seconds, trace = events.pop("virtual seconds", 0), sites[0].cluster.trace if sites else Trace()

@@ -25,13 +25,18 @@ from tests.simulation.room.world import (
     key,
     run_on_small_disks,
 )
+from tests.simulation.unforeseen.planted import planted
 from tests.support.simulated.machine import true_time
+from tests.support.unforeseen import expecting_errors
 from tests.support.waiting import until
 from trizone.cluster.runtime.files import read_file, replace_file
 from trizone.dynamo.errors import ApiError
 from trizone.storagenode.core.identity import FILE_NAME
 from trizone.storagenode.impairment.room import RecoveryRoom
+from trizone.storagenode.replicas.health import Damage
+from trizone.storagenode.state.applying import WriteBatchBuilder
 from trizone.storagenode.state.changes.readers import ARCHIVE_READER
+from trizone.storagenode.upkeep.repair import Repairs
 
 pytestmark = pytest.mark.extended
 
@@ -264,6 +269,85 @@ def test_a_backfill_that_does_not_fit_waits_until_items_are_deleted(run):
 
     with patch("trizone.storagenode.feeds.propagation.TOUCHED_BYTES", 64 << 10):
         run(story, snapshot_bytes_per_second=4 << 20)
+
+
+@pytest.mark.rotating
+def test_a_restore_that_does_not_fit_waits_for_room(run):
+    async def story(site):
+        await site.make(RUNAWAY)
+        site.limit_disks(1 << 30)
+        for name in range(200):
+            assert not await site.write(name, 100_000)
+        backup = await site.must("CreateBackup", TableName=RUNAWAY, BackupName="whole")
+        await asyncio.sleep(10)
+        await site.must("DeleteTable", TableName=RUNAWAY)
+        await asyncio.sleep(10)
+        site.limit_disks()
+        await asyncio.sleep(5)
+        async with site.beside():
+            await site.must(
+                "RestoreTableFromBackup", BackupArn=backup["BackupDetails"]["BackupArn"], TargetTableName="copy"
+            )
+            await asyncio.sleep(30)
+            assert "Table copy fills" in (await site.findings())[0][1]
+            site.limit_disks(1 << 30)
+            assert await until(lambda: site.topology.table_named("copy").status == "ACTIVE", 120, 1)
+        assert site.replicas("copy")[0].partition.applied.items == 200
+
+    run(story)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("partitions", [1, 8], ids=["tokens in the table", "records in the ledger"])
+def test_transactions_that_only_overwrite_are_refused_when_their_records_fill_the_disks(partitions):
+    async def story(site):
+        async def transact(number):
+            names = [f"{number}-{client}" for client in range(40)]
+            replies = await asyncio.gather(*map(transact_as, range(40), names))
+            return next(filter(None, replies), None)
+
+        def transact_as(client, token):
+            puts = [{"Put": {"TableName": RUNAWAY, "Item": key(f"{client} {each}")}} for each in range(3)]
+            return site.call("TransactWriteItems", TransactItems=puts, ClientRequestToken=token)
+
+        await site.make(RUNAWAY)
+        site.limit_disks(site.a.disk.capacity - site.a.node.space.free + (6 << 20))
+        async with site.beside(lambda _: site.write("tiny", 10, BYSTANDER)):
+            _, error = await site.fill(transact, per_step=2)
+            assert (" Table events fills" if partitions == 1 else " fill") in error["message"]
+
+    run_on_small_disks(story, partitions=partitions, large_store_bytes=1, log_segment_bytes=128 << 10)
+
+
+@pytest.mark.rotating
+def test_entries_that_halted_followers_defer_count_for_their_table(run):
+    async def story(site):
+        await site.make(RUNAWAY)
+        stores = [each.store for each in site.replicas(RUNAWAY) if each.replica.role != "leader"]
+        with expecting_errors(), planted(WriteBatchBuilder, "add", lambda each, *_: each._store in stores):
+            async with site.beside():
+                await site.fill(lambda number: site.write(number % 4, 100_000), seconds=30)
+            assert sum(each.is_halted for each in site.replicas(RUNAWAY)) == 2
+
+    run(story)
+
+
+@pytest.mark.rotating
+def test_replicas_that_cannot_be_repaired_do_not_let_the_log_fill_the_disks(run):
+    async def story(site):
+        await site.make(RUNAWAY)
+        for name in range(10):
+            assert not await site.write(name, 20_000)
+        with patch.object(Repairs, "_repair", lambda *_: asyncio.sleep(1e6)):
+            for node in site.cluster.nodes:
+                (hosted,) = node.hosted_of(RUNAWAY)
+                node.process.call(hosted.events.damaged, hosted, Damage.STORE, "a row is lost")
+            assert await site.fill(lambda number: site.write(number % 4, 100_000, BYSTANDER), seconds=25) == (400, None)
+            assert all(each.needs_repair for each in site.replicas(RUNAWAY))
+        await site.restart_nodes(power_lost=True)
+        assert len(await site.keys(RUNAWAY)) == 10
+
+    run(story)
 
 
 @pytest.mark.rotating
