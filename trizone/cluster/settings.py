@@ -192,7 +192,7 @@ class StorageNodeSettings(Settings, frozen=True, kw_only=True, forbid_unknown_fi
     disk_reserve_bytes: Bytes = 64 << 20
     """Free space below which the growing writes of all tables are refused."""
     keep_room_to_recover: bool = True
-    """Whether the tables that [fill the disk](disks.md#full-disks) are refused earlier, while the largest store can
+    """Whether the tables that [fill the disk](full-disks.md) are refused earlier, while the largest store can
     still be compacted, repaired or split."""
     item_collection_bytes_max: Bytes = 10 << 30
     """The size limit for the items of one partition key, in a table with local secondary indexes."""

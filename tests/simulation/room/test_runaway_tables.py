@@ -292,7 +292,7 @@ def test_a_restore_that_does_not_fit_waits_for_room(run):
             assert "Table copy fills" in (await site.findings())[0][1]
             site.limit_disks(1 << 30)
             assert await until(lambda: site.topology.table_named("copy").status == "ACTIVE", 120, 1)
-        assert site.replicas("copy")[0].partition.applied.items == 200
+        assert await until(lambda: {each.partition.applied.items for each in site.replicas("copy")} == {200}, 20, 1)
 
     run(story)
 

@@ -35,7 +35,7 @@ def define_table(table: Parser) -> None:
     )
     add_target(throttle)
 
-    discard = table.add_subcommand("discard-stream", "delete the records of a table's disabled streams now", _discard)
+    discard = table.add_subcommand("discard-stream", "delete the records of a table's disabled streams", _discard)
     discard.add_argument("table", metavar="NAME", help="the table's name")
     discard.add_argument("--enabled", action="store_true", help="also replace the enabled stream by a new, empty one")
     add_target(discard)

@@ -74,11 +74,14 @@ def options_of(way, cluster, monkeypatch):
 def test_commands_work_in_every_way(way, cluster, trizone, monkeypatch, tmp_path):
     options, table = options_of(way, cluster, monkeypatch), create(cluster.client, {"BillingMode": "PAY_PER_REQUEST"})
     cluster.client.put_item(TableName=table, Item=item())
+    for stream in ({"StreamEnabled": True, "StreamViewType": "KEYS_ONLY"}, {"StreamEnabled": False}):
+        cluster.client.update_table(TableName=table, StreamSpecification=stream)
     for command, expected in (
         ("status", NODE),
         ("tables", table),
         ("throttling dynamodb", "Throttling: dynamodb"),
         (f"table throttle {table} off", "Throttling is off"),
+        (f"table discard-stream {table}", f"of table {table} is discarded"),
         ("throttling off", f"Table {table}: off"),
         (f"partition split {table} --at m", "has split into"),
         ("jobs --all", table),
@@ -94,6 +97,7 @@ def test_commands_work_in_every_way(way, cluster, trizone, monkeypatch, tmp_path
     ):
         assert expected in trizone(*command.split(), *options)
     for command, expected in (
+        (f"table discard-stream {table}", "has no disabled stream"),
         ("table throttle missing on", "There is no table 'missing'.\n"),
         ("partition split missing", "There is no table or global index missing.\n"),
         (f"partition split {table} --at a --at b --at c", "The key must consist of p"),

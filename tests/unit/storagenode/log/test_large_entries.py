@@ -116,3 +116,31 @@ def test_a_replay_of_rewritten_entries_reads_their_frame_once_and_then_lets_it_g
         for replays in (1, 2):
             assert tuple(log.read(P, each.position, 1)[0] for each in written) == tuple(written)
             assert read.call_count == replays
+
+
+@pytest.mark.parametrize("first", [1, 4, 101, 150])
+@pytest.mark.parametrize("trimmed", ["nothing", "a part", "all old segments"])
+def test_rewritten_entries_take_one_frame_and_outlive_their_old_segments(
+    disk: SimulatedDisk, log: NodeLog, first: int, trimmed: str
+) -> None:
+    written = (*entries(1, 3), *entries(4, 100, size=1000), *(Entry(2, at, b"x" * 1000) for at in range(104, 301)))
+    log.append_entries(P, written[3:])
+    log.append_snapshot(P, written[148].epoch, 149)
+    flush(log)
+    old = log.current_segment
+    log.rewrite_entries(P, written[first - 1 :])
+    log.write(batch := log.take())
+    log.written(batch)
+    assert not log.pending()
+    new = log.current_segment
+    log.append_entries(Q, entries(1, 500, size=1000))
+    flush(log)
+    assert 2 < old < new == log.segment_needed(P, first) < log.current_segment
+    log.forget_before({"nothing": 1, "a part": old, "all old segments": new}[trimmed])
+    log.recycle()
+    assert log.read(P, first, 1 << 30) == written[first - 1 :]
+    disk.kill()
+    again, recovered = open_log(disk, machine_crashed=True)
+    assert (recovered.replicas[P].snapshot_position, recovered.replicas[P].last_position) == (149, 300)
+    assert again.read(P, first, 1 << 30) == written[first - 1 :]
+    assert recovered.replicas[P].epochs[-1] == (2, max(104, recovered.replicas[P].first_position))
