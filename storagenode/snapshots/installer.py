@@ -62,6 +62,8 @@ FETCHES_MAX: Final = 4
 """How many fetches a node runs at once. Each holds one slot."""
 EMPTY_CALLS_MAX: Final = 40
 """Consecutive calls without a chunk after which a fetch abandons its repair source, or may yield its slot."""
+UNVERIFIED_EMPTY_CALLS_MAX: Final = 2
+"""The same while the replica's own store may yet prove intact. The source may be waiting for this very replica."""
 SILENCE_MAX_S: Final = 20.0
 """How long a begun download waits for a source that does not answer, if that holds up another fetch or source."""
 RETRY_INTERVAL_S: Final = 5.0
@@ -304,7 +306,7 @@ class Installer:
                 if reply is None or reply.state != _Reply.CHUNK:
                     empty_calls = 0 if fetch.is_receiving else empty_calls + 1
                     may_resume = incoming is not None and self._clock.boottime() - answered_at < SILENCE_MAX_S
-                    if outcome := self._reason_to_give_up(fetch, reply, empty_calls, may_resume=may_resume):
+                    if outcome := self._reason_to_give_up(hosted, fetch, reply, empty_calls, may_resume=may_resume):
                         fetch.outcome = outcome
                         break
                     is_preparing = reply is not None and reply.state == _Reply.PREPARING  # the source has waited
@@ -328,7 +330,7 @@ class Installer:
         return None
 
     def _reason_to_give_up(
-        self, fetch: _Fetch, reply: _Reply | None, empty_calls: int, *, may_resume: bool
+        self, hosted: HostedReplica, fetch: _Fetch, reply: _Reply | None, empty_calls: int, *, may_resume: bool
     ) -> FetchOutcome | None:
         """Return why a fetch ends after `empty_calls` consecutive calls without a chunk, or None if it goes on.
 
@@ -340,7 +342,8 @@ class Installer:
             return None if may_resume else FetchOutcome.UNANSWERED
         if reply.state == _Reply.NONE:
             return FetchOutcome.REFUSED
-        if reply.state == _Reply.PREPARING and (fetch.is_superseded or empty_calls > EMPTY_CALLS_MAX):
+        calls_max = UNVERIFIED_EMPTY_CALLS_MAX if hosted.awaits_verification else EMPTY_CALLS_MAX
+        if reply.state == _Reply.PREPARING and (fetch.is_superseded or empty_calls > calls_max):
             return FetchOutcome.ENDED
         return None
 

@@ -3,7 +3,7 @@
 import asyncio
 import errno
 from pathlib import Path
-from unittest.mock import patch
+from unittest.mock import AsyncMock, patch
 
 import pytest
 
@@ -12,9 +12,11 @@ from tests.simulation.harness.noticed import logged_errors
 from tests.simulation.harness.snapshot_cluster import run
 from tests.simulation.harness.stores import note_damage
 from tests.simulation.swarm.thresholds import lowered
+from trizone.cluster.wire import replication_pb2
 from trizone.storagenode.control.replica_reports import replica_report
 from trizone.storagenode.core.store_errors import StoreBroken
 from trizone.storagenode.replicas.health import Damage
+from trizone.storagenode.snapshots.source import SnapshotSource
 from trizone.storagenode.storage import lmdb_stores
 from trizone.storagenode.storage.lmdb_stores import LmdbStores
 
@@ -140,5 +142,20 @@ def test_a_store_whose_record_is_lost_in_a_power_cut_goes_to_the_trash():
         size = (folder / "data.mdb").stat().st_size
         await scene.start(first)
         assert first.node.space.trash_bytes >= size
+
+    tell(story)
+
+
+def test_a_store_returns_to_its_checkpoint_soon_although_its_peers_only_promise_a_copy():
+    async def story(scene):
+        first = scene.nodes[0]
+        promise = replication_pb2.SnapshotReply(state=replication_pb2.SnapshotReply.PREPARING)
+        with patch.object(SnapshotSource, "_answer", AsyncMock(return_value=promise)):
+            with patch.object(LmdbStores, "reopen", side_effect=OSError(errno.EIO, "it passes")) as reopen:
+                doubt(scene, first)
+                await scene.wait(lambda: reopen.called)
+            began = asyncio.get_running_loop().time()
+            await scene.wait(lambda: first.node.upkeep.repairs.repaired)
+        assert asyncio.get_running_loop().time() - began < 10
 
     tell(story)
