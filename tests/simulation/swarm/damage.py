@@ -10,6 +10,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from storagenode.storage.checkpoints.record import CheckpointKind, kind_of
 from tests.simulation.faults.disks import unlucky_node
 from tests.simulation.faults.lasting import machines_in
 from tests.simulation.faults.lost_writes import roll_back
@@ -88,12 +89,12 @@ async def damaged_checkpoint(storm: Storm) -> None:
 
 
 async def lost_stores(storm: Storm) -> None:
-    """A power cut finds no checkpoints, and in the unlucky zone perhaps no intact snapshots either."""
+    """A power cut finds no checkpoints. Only the unlucky zone loses those that it relies on, or its snapshots."""
     node = storm.random.choice((storm.node(), unlucky_node(storm) or storm.node()))
     if storm.random.random() < 0.6:
         damage_snapshots(storm, node)
     await node.crash(power_lost=True)
-    if node.down:
+    if node.down and (node.zone == storm.unlucky_zone or not _relies_on_checkpoints(node)):
         node._forget_stores()
 
 
@@ -131,6 +132,11 @@ async def wiped_auto_admin(storm: Storm) -> None:
 
 def _may_lose_data(storm: Storm, node: Member | None) -> bool:
     return isinstance(node, NodeMember) and node.zone == storm.unlucky_zone and unlucky_node(storm) is not None
+
+
+def _relies_on_checkpoints(node: NodeMember) -> bool:
+    records = node.folder.glob("partitions*/**/checkpoint") if node.folder else ()
+    return any(kind_of(record.read_bytes()) is CheckpointKind.RELIED_ON for record in records)
 
 
 def _let_copies_finish() -> None:
