@@ -127,7 +127,7 @@ class Compactor:
         for hosted in filter(_may_compact, self._replicas):
             if (known := self._known.get(hosted.partition_id)) is None:
                 known = self._known[hosted.partition_id] = _Known()
-            if hosted.store.space().file > SPARSE_BYTES and hosted.store.is_large:
+            if hosted.store.is_known_large and hosted.store.space().file > SPARSE_BYTES:
                 if await self._tend_large(hosted, known) and until():
                     return
             elif not self._can_shrink(hosted, known):

@@ -27,7 +27,7 @@ class SlowestReplicas:
 
     def watch(self, hosted: HostedReplica) -> None:
         """Begin if the replica leads a large store. Call it before a new leader's first Append, and as stores grow."""
-        if hosted.replica.role != "leader" or hosted.dropped or not hosted.store.is_large:
+        if hosted.replica.role != "leader" or hosted.dropped or not hosted.store.is_known_large:
             return
         hosted.replica.sending.begin_telling_lacked()
         self._leaders[hosted.partition_id] = hosted

@@ -98,7 +98,7 @@ def first_needed(
     if keeps_for is None:
         return needed
     if replica.role != "leader":
-        if not ((lacked := replica.lacked) and hosted.store.is_large):
+        if not ((lacked := replica.lacked) and hosted.store.is_known_large):
             return needed
         return min(needed, _kept_for(hosted, lacked.by_any if keeps_for(_ABSENT_NODE) else lacked.by_live))
     for peer in [member.replica for member in replica.membership.members if member.replica != replica.replica]:

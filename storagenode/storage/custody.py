@@ -85,7 +85,8 @@ class Custody:
 
     def has_current_snapshot(self, held: Held) -> bool:
         """Return whether a snapshot covers all that the log records as covered, or nothing is recorded."""
-        return self._snapshot_position(_ids(held)) >= self._log.snapshot_position(held.partition_id)
+        recorded = self._log.snapshot_position(held.partition_id)
+        return not recorded or self._snapshot_position(_ids(held)) >= recorded
 
     def _has_other_base(self, ids: Ids) -> bool:
         """Return whether a snapshot or the whole log could rebuild the store."""
