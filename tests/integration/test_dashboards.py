@@ -54,10 +54,12 @@ def metrics_named_in_the_docs() -> set[str]:
 
 
 def declared_without_series(data: Path) -> set[str]:
-    """Return the names of the metrics that a node declares, but that have series only during a failure."""
-    address = next(each["metrics"] for each in status_of(data)["processes"] if each["role"] == "storagenode")
-    with urlopen(f"http://{address}/metrics") as page:
-        return set(re.findall(r"# TYPE (\w+_link_broken|\w+_error_position) ", page.read().decode()))
+    """Return the names of the metrics that processes declare, but that have series only during a failure."""
+    targets, pages = targets_of(data), ""
+    for role in ("storagenode", "autoadmin"):
+        with urlopen(f"http://{targets[role][0]}/metrics") as page:
+            pages += page.read().decode()
+    return set(re.findall(r"# TYPE (\w+_(?:link_broken|error_position|repair_stalled_seconds)) ", pages))
 
 
 async def fail_a_call_of_the_cache(data: Path) -> None:
