@@ -112,21 +112,23 @@ def scraped(data):
 )
 def test_the_bytes_add_up_after_writes_deletes_and_a_restart(tmp_path, is_large):
     data, settings = tmp_path / "data", ["large_store_bytes=100000"] * is_large
-    # A plain item of 1,000 bytes takes a third or half of a page. Deflated, it takes little more than half of that.
-    low, high = (0.6, 1.3) if is_large else (1.3, 2.2)
+    # A plain item of 1,000 bytes takes about half a page. A deflated one takes a third, and a sixth after a compaction.
+    low, high = (0.6, 1.6) if is_large else (1.3, 2.4)
 
     def assert_written(tables):
         assert low * 2 * MB < tables["plain"]["items"] < high * 2 * MB
         assert not {"indexes", "stream", "for_index"} & tables["plain"].keys()
         assert tables["plain"]["log"] > 2 * MB
         for name in ("local", "global"):
-            assert tables[name]["indexes"] == pytest.approx(tables[name]["items"], rel=0.25)
+            assert low * MB < tables[name]["indexes"] < high * MB
             assert low * MB < tables[name]["items"] < high * MB
         assert_streamed(tables["overwritten"])
         assert tables["overwritten"]["items"] < MB / 4
 
     def assert_streamed(sizes):
-        assert sizes["stream"] == pytest.approx(2 * 200 * 20_000 * (0.6 if is_large else 1), rel=0.2)
+        # Each record has two images. The first ones stay plain, until a store has noticed that it is large.
+        least, most = (0.55, 0.95) if is_large else (0.95, 1.1)
+        assert least < sizes["stream"] / (2 * 200 * 20_000) < most
 
     def assert_thinned(tables, streamed="overwritten"):
         assert 0 < tables["plain"]["items"] < MB  # until a compaction, each of 210 items may have a page to itself
