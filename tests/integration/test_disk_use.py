@@ -112,8 +112,9 @@ def scraped(data):
 )
 def test_the_bytes_add_up_after_writes_deletes_and_a_restart(tmp_path, is_large):
     data, settings = tmp_path / "data", ["large_store_bytes=100000"] * is_large
-    # A plain item of 1,000 bytes takes about half a page. A deflated one takes a third, and a sixth after a compaction.
-    low, high = (0.6, 1.6) if is_large else (1.3, 2.4)
+    # A plain item of 1,000 bytes takes about half a page. A deflated one takes a sixth after a compaction, but the
+    # first ones of a large store stay plain until then.
+    low, high = 0.6 if is_large else 1.3, 2.4
 
     def assert_written(tables):
         assert low * 2 * MB < tables["plain"]["items"] < high * 2 * MB
