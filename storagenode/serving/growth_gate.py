@@ -1,7 +1,8 @@
 """Refuses the growing writes of a table that fills its partition's disks (`space/growth.py`).
 
-Clients' writes are evaluated first, so that deletes and writes that shrink an item pass, even if a router has joined
-them with others in one *group*. If a global index lags, the table is throttled instead, as in DynamoDB.
+Deletes, writes that shrink an item and retries of applied writes pass, even if a router has joined them with others in
+one *group*. If a global index lags, clients are throttled instead, as in DynamoDB. Jobs are always refused, since they
+wait only after a refusal.
 """
 
 from __future__ import annotations
@@ -20,7 +21,7 @@ from trizone.storagenode.impairment.blame import Blame
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.serving.parts import Defer, first_calls, responder_for_part
 from trizone.storagenode.space.admission import enlarges, grows_data
-from trizone.storagenode.state.writes.calls import WriteCall, calls_of
+from trizone.storagenode.state.writes.calls import WriteCall, attempt_of, calls_of
 
 INDEX_LAG_S: Final = 1.0
 """An index that is this far behind counts as the reason why its table grows."""
@@ -44,16 +45,21 @@ class GrowthGate:
             return responder
         if (refusal := self._blame.refusal(hosted, uses_ledger=field in _PREPARES)) is None:
             return responder
+        if field == "regional_write" and all(_frees(hosted, row) for row in request.regional_write.rows):
+            return responder
         if schema.internal or not (field in _OF_CLIENTS or field == "evaluate"):
             responder.refuse(refusal)
             return None
         calls = _calls(responder)
+        if calls and hosted.partition.deduplication.earlier_answer(calls[0], *attempt_of(request, responder.first)):
+            return responder  # it is answered alone, and the later calls come here again
         passing = len(list(takewhile(lambda call: not _grows(hosted, call), calls)))
         if passing == len(calls):
             return responder
         if passing and responder.count:
             return first_calls(responder, passing, defer)
-        if field != "evaluate" and (index := self._indexes.lagging(hosted, INDEX_LAG_S)):
+        may_throttle = field != "evaluate" and not request.writes.unmetered
+        if may_throttle and (index := self._indexes.lagging(hosted, INDEX_LAG_S)):
             throttle = Throttle(schema.name, "Write", "KeyRangeThroughput", schema.billing == "PAY_PER_REQUEST", index)
             responder_for_part(1, responder, defer).write(failure_of(ThrottledError(throttle)))
         else:
@@ -66,6 +72,11 @@ def _calls(responder: Responder) -> list[WriteCall]:
     if request.HasField("evaluate"):
         return [WriteCall(0, list(map(operation_of, request.evaluate.actions)))]
     return calls_of(request, slice(first, first + responder.count if responder.count else None))
+
+
+def _frees(hosted: HostedReplica, row: storage_pb2.RegionalRow) -> bool:
+    """Return whether another region's change deletes or shrinks its item. Raises CorruptItem."""
+    return row.deleted or row.size < hosted.partition.items.current_size(row.key)
 
 
 def _grows(hosted: HostedReplica, call: WriteCall) -> bool:

@@ -59,6 +59,13 @@ def tags_of(request: storage_pb2.Request, first: int, count: int) -> list[int]:
     return tags[first : first + count] if len(tags) > 1 else (tags or [0]) * count
 
 
+def attempt_of(request: storage_pb2.Request, index: int) -> tuple[str, int]:
+    """Return the id of a call's HTTP request, and its tag."""
+    # Only a group has a `count`. Its `request_id` lists those of all its calls, separated by spaces.
+    request_id = request.request_id.split(" ")[index] if request.count else request.request_id
+    return request_id, tags_of(request, index, 1)[0]
+
+
 def _columns(writes: storage_pb2.Writes | storage_pb2.Batch, part: slice = _ALL) -> list[ItemWrite]:
     """Return the plain writes; an empty item is a delete. `keys` may be longer, as it also covers the actions."""
     return [

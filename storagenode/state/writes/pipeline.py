@@ -36,7 +36,7 @@ from trizone.storagenode.state.commands.writes import WritesCommand, encode_tran
 from trizone.storagenode.state.items import Items
 from trizone.storagenode.state.transactions.marks import mark_of
 from trizone.storagenode.state.transactions.tokens import TokenRow, Tokens
-from trizone.storagenode.state.writes.calls import WriteCall, calls_of, tags_of
+from trizone.storagenode.state.writes.calls import WriteCall, attempt_of, calls_of, tags_of
 from trizone.storagenode.state.writes.decisions import Answer, Decision, Propose
 from trizone.storagenode.state.writes.deduplication import Deduplication
 from trizone.storagenode.state.writes.evaluation import Changed, Refused, decide_write
@@ -87,10 +87,8 @@ class WriteRun:
         has_own_ids = bool(request.writes.operation_ids)
         if has_own_ids and not first and (proposal := self._plain_writes(request.writes)) is not None:
             return proposal
-        # Only a group has a `count`. Its `request_id` lists those of all its calls, separated by spaces.
         (call,), is_group = calls_of(request, slice(first, first + 1)), bool(request.count)
-        request_id = request.request_id.split(" ")[first] if is_group else request.request_id
-        (tag,) = tags_of(request, first, 1)
+        request_id, tag = attempt_of(request, first)
         if (earlier := dedup.earlier_answer(call, request_id, tag)) is not None:
             return earlier
         if (answer := self._add(call)) is not None:
