@@ -66,6 +66,12 @@ class GrowthGate:
             (responder_for_part(1, responder, defer) if responder.count else responder).refuse(refusal)
         return None
 
+    def warn_journal(self, hosted: HostedReplica, request: storage_pb2.Request, reply: object) -> None:
+        """Say in the reply to a journal's rows, which are never refused, if the journal must take no more items."""
+        if request.regional_write.from_journal and isinstance(reply, storage_pb2.WriteReply):
+            refusal = self._blame.refusal(hosted, uses_ledger=False)
+            reply.stopped = "" if refusal is None else refusal.detail
+
 
 def _calls(responder: Responder) -> list[WriteCall]:
     request, first = responder.request, responder.first

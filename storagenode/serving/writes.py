@@ -86,7 +86,7 @@ class WriteHandler:
         ):  # a write stores the time, which needs checking
             responder.refuse(hosted.not_serving())
             return False
-        if self._pressure.limits_writes:
+        if is_limited := self._pressure.limits_writes:
             if (admitted := self._gate.admitted_part(hosted, responder, defer)) is None:
                 return False
             responder, request = admitted, admitted.request
@@ -98,6 +98,8 @@ class WriteHandler:
         proposals = hosted.proposals
         position = proposals.next_position
         decision = hosted.partition.decide(request, wall_ms, position, responder.first, self._rewinding.is_enabled)
+        if is_limited and not isinstance(decision, Repeat):
+            self._gate.warn_journal(hosted, request, decision.reply)
         responder = responder_for_part(decision.calls, responder, defer)
         if isinstance(decision, Propose):
             proposals.payloads.append(decision.payload)

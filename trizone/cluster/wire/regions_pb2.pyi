@@ -530,34 +530,38 @@ class JournalPage(_message.Message):
     def __init__(self, after: _Optional[bytes] = ..., rows: _Optional[_Iterable[_Union[_storage_pb2.RegionalRow, _Mapping]]] = ..., is_last: bool = ..., sources: _Optional[_Iterable[_Union[PageSource, _Mapping]]] = ..., scan: _Optional[int] = ..., verifying: bool = ..., has_passed: bool = ...) -> None: ...
 
 class JournalBeat(_message.Message):
-    __slots__ = ("epoch", "commit", "durable", "applied_by_all", "sent", "lacks_room")
+    __slots__ = ("epoch", "commit", "durable", "applied_by_all", "sent", "lacks_room", "stopped")
     EPOCH_FIELD_NUMBER: _ClassVar[int]
     COMMIT_FIELD_NUMBER: _ClassVar[int]
     DURABLE_FIELD_NUMBER: _ClassVar[int]
     APPLIED_BY_ALL_FIELD_NUMBER: _ClassVar[int]
     SENT_FIELD_NUMBER: _ClassVar[int]
     LACKS_ROOM_FIELD_NUMBER: _ClassVar[int]
+    STOPPED_FIELD_NUMBER: _ClassVar[int]
     epoch: int
     commit: int
     durable: int
     applied_by_all: int
     sent: float
     lacks_room: bool
-    def __init__(self, epoch: _Optional[int] = ..., commit: _Optional[int] = ..., durable: _Optional[int] = ..., applied_by_all: _Optional[int] = ..., sent: _Optional[float] = ..., lacks_room: bool = ...) -> None: ...
+    stopped: str
+    def __init__(self, epoch: _Optional[int] = ..., commit: _Optional[int] = ..., durable: _Optional[int] = ..., applied_by_all: _Optional[int] = ..., sent: _Optional[float] = ..., lacks_room: bool = ..., stopped: _Optional[str] = ...) -> None: ...
 
 class JournalBeatReply(_message.Message):
-    __slots__ = ("epoch", "sent", "follows", "applied", "is_full")
+    __slots__ = ("epoch", "sent", "follows", "applied", "is_full", "stopped")
     EPOCH_FIELD_NUMBER: _ClassVar[int]
     SENT_FIELD_NUMBER: _ClassVar[int]
     FOLLOWS_FIELD_NUMBER: _ClassVar[int]
     APPLIED_FIELD_NUMBER: _ClassVar[int]
     IS_FULL_FIELD_NUMBER: _ClassVar[int]
+    STOPPED_FIELD_NUMBER: _ClassVar[int]
     epoch: int
     sent: float
     follows: bool
     applied: int
     is_full: bool
-    def __init__(self, epoch: _Optional[int] = ..., sent: _Optional[float] = ..., follows: bool = ..., applied: _Optional[int] = ..., is_full: bool = ...) -> None: ...
+    stopped: str
+    def __init__(self, epoch: _Optional[int] = ..., sent: _Optional[float] = ..., follows: bool = ..., applied: _Optional[int] = ..., is_full: bool = ..., stopped: _Optional[str] = ...) -> None: ...
 
 class JournalEntry(_message.Message):
     __slots__ = ("id", "region", "base", "rows", "lost", "expired", "ends")

@@ -10,10 +10,12 @@ from __future__ import annotations
 import asyncio
 from collections import deque
 from collections.abc import Callable, Sequence
+from contextlib import suppress
 from typing import Final
 
 from trizone.cluster.failures import error_of
 from trizone.cluster.requests.call import Call, StalePlanError
+from trizone.cluster.runtime.waiting import wait_at_most
 from trizone.cluster.wire import regions_pb2, storage_pb2
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.table import Table
@@ -27,6 +29,8 @@ BATCH_BYTES: Final = 1 << 20
 CACHE_BYTES: Final = 2 << 20
 ENTRY_OVERHEAD: Final = 200
 RETRY_INTERVAL_S: Final = 0.2
+STOPPED_INTERVAL_S: Final = 0.5
+"""How often a table that fills the disks is asked whether it still does."""
 
 
 class JournalApplier:
@@ -47,6 +51,8 @@ class JournalApplier:
         self._context, self._table, self._log, self._on_applied = context, table, log, on_applied
         self._cache: deque[Entry] = deque()  # the latest committed entries
         self._cached_bytes = 0
+        self._stopped_key = b""  # a key of the partition from which `log.stopped` has come
+        self._ask_at = 0.0
         self._wakeup = asyncio.Event()
 
     def committed(self, entries: Sequence[Entry]) -> None:
@@ -60,7 +66,11 @@ class JournalApplier:
     async def run(self) -> str:
         """Apply entries as they are committed until one ends the journal, and return the survivor. Raises ApiError."""
         while not (survivor := await self.apply_to(self._log.commit)):
-            await self._wakeup.wait()
+            if self._log.stopped:
+                await wait_at_most(self._wakeup, STOPPED_INTERVAL_S)
+                await self._ask_if_stopped()
+            else:
+                await self._wakeup.wait()
             self._wakeup.clear()
         return survivor
 
@@ -104,6 +114,16 @@ class JournalApplier:
             life=head.journal, position=head.offset + position, rows=rows, from_journal=True
         )
 
+    async def _ask_if_stopped(self) -> None:
+        """Renew `log.stopped` by a write without rows, which changes nothing, if that is due."""
+        if (now := self._context.clock.boottime()) < self._ask_at:
+            return
+        self._ask_at = now + STOPPED_INTERVAL_S
+        write = storage_pb2.RegionalWrite(life=self._log.store.head.journal, from_journal=True)
+        with suppress(ApiError, StalePlanError, NotInRegionError):
+            reply = await self._context.executor.call(Call(self._context.newest(self._table), self._stopped_key, write))
+            self._log.stopped = reply.write.stopped
+
     def _from_cache(self) -> list[Entry]:
         """Take the next batch to apply out of the cache; empty if the cache lacks its first entry."""
         entries: list[Entry] = []
@@ -124,11 +144,13 @@ class JournalApplier:
                 Call(table, group[0].key, self.request(group, position))
                 for group in by_partition(context.executor.topology, table, rows)
             ]
-            for result in await context.executor.call_all(calls):
+            for call, result in zip(calls, await context.executor.call_all(calls), strict=True):
                 if isinstance(result, ApiError):
                     raise result
                 if result.HasField("failure"):
                     raise error_of(result.failure)
+                if result.write.stopped:
+                    self._log.stopped, self._stopped_key = result.write.stopped, call.key
         except (StalePlanError, NotInRegionError):  # the schema or the partitions have changed
             return False
         except ApiError as error:

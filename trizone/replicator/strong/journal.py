@@ -219,7 +219,7 @@ class OwnedJournal:
             call.give_up(refusal)
             return
         if self.open is not None and self.open.voter.lacks_room and call.may_add_data:
-            call.give_up(NO_ROOM)
+            call.give_up(self.open.voter.stopped or NO_ROOM)
             return
         self._calls.append(call)
         if self.open is not None:
@@ -257,7 +257,8 @@ class OwnedJournal:
             status.leader, status.epoch = opened.voter.leader, core.epoch
             status.kept, status.unapplied = core.last_position + 1 - core.first_position, core.commit - log.applied
             status.silent.extend(opened.voter.silent)
-            status.trouble = status.trouble or opened.applier.error or (NO_ROOM if opened.voter.lacks_room else "")
+            no_room = (opened.voter.stopped or NO_ROOM) if opened.voter.lacks_room else ""
+            status.trouble = status.trouble or opened.applier.error or no_room
             status.writes, status.conflicts = opened.writer.writes, opened.writer.conflicts
         return status
 

@@ -49,6 +49,8 @@ class JournalLog:
         self.store = store
         self.commit, self.applied, self.trim_to = head.commit, head.applied, 0
         self.heard, self.went_back = dict(head.heard), head.went_back
+        self.stopped = ""
+        """The error for puts and updates while the table fills this region's disks. The applier sets it."""
         self._last_change: Callable[[JournalHead], JournalHead] | None = None
         self._hard_state = HardState(head.epoch, head.vote)
         # The positions and epochs in the stored copy, without payloads. They lag behind the consensus core's log, since

@@ -80,6 +80,7 @@ class _Follower:
     confirmed_at: float = NEVER  # when the leader sent the latest beat that it confirmed
     applied: int = 0
     is_full: bool = False  # its disks refuse new items
+    stopped: str = ""  # as in its `JournalLog`
     waiting_since: float = NEVER  # since when the leader has waited for its next acknowledgement
     # The last position and the size of each Append in flight.
     unacknowledged: deque[tuple[int, int]] = field(default_factory=deque)
@@ -113,10 +114,12 @@ class JournalVoter:
     def __init__(self, context: JournalContext, journal: Journal, log: JournalLog, host: VoterHost) -> None:
         head = log.store.head
         self.lacks_room = False
-        """Whether full disks leave no majority that could flush new items.
+        """Whether full disks leave no majority that could flush new items, or the table fills any region's disks.
 
         Puts and updates are then refused, since their entries would block those of consistent reads and deletes.
         """
+        self.stopped = ""
+        """In the second case, that region's error. Every region must apply every entry, so one is enough."""
         self._clock, self._journal, self._log, self._host = context.clock, journal, log, host
         self._generation = head.generation
         self._regions = dict(zip(journal.voters, journal.regions, strict=True))
@@ -180,8 +183,10 @@ class JournalVoter:
             followers = self._contact.followers.values()
             self._log.trim_to = max(self._log.trim_to, min(self._log.applied, *(each.applied for each in followers)))
             # For this region and each follower that answered recently: whether its disks are full.
-            full = [self._log.is_full, *(each.is_full for each in followers if now - each.confirmed_at < TIMING.lease)]
-            self.lacks_room = any(full) and full.count(False) < 2  # two of three are a majority
+            recent = [each for each in followers if now - each.confirmed_at < TIMING.lease]
+            full = [self._log.is_full, *(each.is_full for each in recent)]
+            self.stopped = max([self._log.stopped, *(each.stopped for each in recent)])
+            self.lacks_room = bool(self.stopped) or (any(full) and full.count(False) < 2)  # two of three are a majority
             self._beat(now)
         self._log.tick()
 
@@ -342,7 +347,7 @@ class JournalVoter:
         beat = regions_pb2.JournalBeat(
             epoch=core.epoch, commit=core.commit, durable=core.durable, applied_by_all=self._log.trim_to, sent=sent
         )
-        beat.lacks_room = self.lacks_room
+        beat.lacks_room, beat.stopped = self.lacks_room, self.stopped
         for peer in self._contact.followers:
             self._send(peer, regions_pb2.JournalMessage(beat=beat))
 
@@ -351,7 +356,7 @@ class JournalVoter:
         follower = self._contact.followers[peer]
         if reply.follows:
             follower.confirmed_at, follower.applied = max(follower.confirmed_at, reply.sent), reply.applied
-            follower.is_full = reply.is_full
+            follower.is_full, follower.stopped = reply.is_full, reply.stopped
         # Stalled: Appends in flight are overdue, or none is in flight and the voter does not follow this leader.
         if now - follower.waiting_since > RESEND_TIMEOUT_S if follower.unacknowledged else not reply.follows:
             follower.unacknowledged.clear()
@@ -368,7 +373,7 @@ class JournalVoter:
         """Adopt the positions in the beat of the leader that this voter follows, and reply if the beat asks for it."""
         core, beat = self.core, message.beat
         if follows := core.follows(beat.epoch):
-            self._contact.heard_at, self.lacks_room = now, beat.lacks_room
+            self._contact.heard_at, self.lacks_room, self.stopped = now, beat.lacks_room, beat.stopped
             self._log.trim_to = max(self._log.trim_to, beat.applied_by_all)
             self._leader_durable = max(self._leader_durable, (beat.epoch, beat.durable))
             self._perform(core.commit_heard(beat.commit, beat.epoch))
@@ -377,6 +382,7 @@ class JournalVoter:
             reply = regions_pb2.JournalBeatReply(
                 epoch=beat.epoch, sent=beat.sent, follows=follows, applied=self._log.applied, is_full=self._log.is_full
             )
+            reply.stopped = self._log.stopped
             self._send(message.from_voter, regions_pb2.JournalMessage(beat_reply=reply), message.generation)
 
     def _infer_commit(self) -> None:
