@@ -119,7 +119,7 @@ class Tables:
         clock = self._clock
         short = needing_room(self._control.situation())
         may_expire = may_delete_by_age(clock) and clock.boottime() >= self._remains_stay_until
-        blamed = {table for seen in self._control.view.nodes.values() for table in seen.report.room.blamed}
+        blamed = {table for node in self._control.live() for table in self._control.view.nodes[node].report.room.blamed}
         return without_due_remains(catalog, clock.wall(), self._settings, short, may_expire=may_expire, blamed=blamed)
 
     async def _answer(self, message: bytes, work: Callable[[admin_pb2.TableRequest], Awaitable[Reply]]) -> bytes:

@@ -20,7 +20,7 @@ from trizone.cluster.catalog.recoveries import AHEAD
 from trizone.cluster.wire import storage_pb2
 from trizone.storagenode.connections.router_connection import Responder
 from trizone.storagenode.core.load_level import NodeJob
-from trizone.storagenode.feeds.feed import Consumer, Feed
+from trizone.storagenode.feeds.feed import TINY_BYTES, Consumer, Feed
 from trizone.storagenode.feeds.reader_loop import ReaderLoop
 from trizone.storagenode.impairment.blame import Blame
 from trizone.storagenode.replicas.hosted import HostedReplica
@@ -46,8 +46,6 @@ STALLED_S: Final = 30.0
 """Changes that have waited this long count as a backlog."""
 MEASURED_ROWS: Final = 1_000
 MEASURED_BYTES: Final = 1 << 20
-TINY_SHARE: Final = 8
-"""A backlog is tiny below `MEASURED_BYTES` and this part of its store."""
 CHECKPOINT_S: Final = 1.0
 COPY_IDLE_S: Final = 3600.0
 """A copy counts as abandoned after this time. It is long, because the archiver takes all its tables in turns."""
@@ -111,7 +109,7 @@ class ArchiveFeeds:
 
         It must if its table fills a disk, unless that frees little. Over the node's limit, the table with most goes.
         """
-        is_tiny = self.backlogs[feed] < min(MEASURED_BYTES, feed.hosted.store.space().live // TINY_SHARE)
+        is_tiny = self.backlogs[feed] < (feed.tiny_bytes if self._blame.is_blamed(feed.hosted) else TINY_BYTES)
         if not (is_tiny or feed.is_streamed) and self._blame.must_yield(feed.hosted):
             return True
         if sum(self.backlogs.values()) <= self._settings.archive_backlog_bytes:

@@ -13,7 +13,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from math import inf
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 from trizone.dynamo.change import Touch
 from trizone.storagenode.replicas.hosted import HostedReplica
@@ -21,6 +21,10 @@ from trizone.storagenode.state.changes.readers import Fill, Reader
 from trizone.storagenode.state.changes.slices import ChangeSlice, expect_changes, read_changes
 from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.paging.probe import RowProbe
+
+TINY_BYTES: Final = 1 << 20
+TINY_SHARE: Final = 8
+"""A backlog is tiny below `TINY_BYTES`, and in a table that fills a disk only if it is below this part of its store."""
 
 
 class Feed:
@@ -51,6 +55,11 @@ class Feed:
         """Whether a stream keeps the changes that wait for this reader too, so that giving them up frees nothing."""
         ranges, position = self.hosted.partition.readers.streams.values(), self.confirmed
         return any(each.trimmed <= position for each in ranges)
+
+    @property
+    def tiny_bytes(self) -> int:
+        """The size below which even a table that fills a disk keeps this reader's backlog."""
+        return min(TINY_BYTES, self.hosted.store.space().live // TINY_SHARE)
 
     def wants(self) -> int | None:
         """The position after which to read; None if there is no room for more."""

@@ -26,7 +26,7 @@ from trizone.storagenode.feeds.feed import Feed
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.state.changes import regional_reads as reads
 from trizone.storagenode.state.changes.readers import Fill, Reader
-from trizone.storagenode.state.changes.slices import ChangeSlice
+from trizone.storagenode.state.changes.slices import ChangeSlice, changes_reach
 from trizone.storagenode.state.commands.regions import encode_cut_off
 from trizone.storagenode.storage.paging.probe import RowProbe
 
@@ -151,13 +151,14 @@ class RegionFeed(Feed):
         return self._cut_off()
 
     def give_up(self) -> bytes | None:
-        """Return the entry that cuts the region off, if it has stalled and the table is stopped."""
+        """Return the entry that cuts the region off, if it has stalled, the table is stopped, and that frees much."""
         hosted, now = self.hosted, self._clock.boottime()
         if now - self._advanced_at < STALLED_S or self.is_streamed or not self._is_stopped(hosted):
             return None
         now_ms = int(self._clock.wall() * 1000)
         oldest_ms = reads.oldest_change_ms(hosted.store, self.confirmed, now_ms)
-        return self._cut_off() if 0 < oldest_ms < now_ms - STALLED_S * 1000 else None
+        is_overdue = 0 < oldest_ms < now_ms - STALLED_S * 1000
+        return self._cut_off() if is_overdue and changes_reach(hosted.store, self.confirmed, self.tiny_bytes) else None
 
     def _cut_off(self) -> bytes:
         region = region_of(self._table, self._number)

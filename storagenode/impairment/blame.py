@@ -1,8 +1,8 @@
 """What a partition's leader does about the tables that nodes blame for their crowded disks (`space/growth.py`).
 
 A table is *stopped* in a partition if the nodes that do not blame it are no majority, there or in a partition of one of
-its global indexes. It then takes no growing writes. Only a blamed table gives up a *backlog*: the changes that wait for
-one of its readers.
+its global indexes. It then takes no growing writes. A dead node's last verdict counts for that, since it is no part of
+a majority with room. Only a table that a live node blames gives up a *backlog*: the changes that wait for a reader.
 """
 
 from __future__ import annotations
@@ -17,6 +17,7 @@ from trizone.cluster.wire.common_pb2 import Refusal
 from trizone.dynamo.table import Table
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.node_parts import NodeParts
+from trizone.storagenode.replicas.peers import is_live
 from trizone.storagenode.space.admission import quorum_has_room
 
 _ADD_SPACE: Final = "enlarge the disks, or add nodes"
@@ -26,6 +27,8 @@ class Blame:
     """Combines the verdicts of this node and its peers."""
 
     def __init__(self, parts: NodeParts) -> None:
+        self._clock = parts.clock
+        self._node = parts.identity.node
         self._peers = parts.peers
         self._by_node = parts.peers.blamed.by_node
         self._space = parts.space
@@ -33,18 +36,22 @@ class Blame:
         self._seen: tuple[Topology, int] | None = None  # the catalog and the verdicts that `_indexes` rests on
         self._indexes: dict[int, list[int]] = {}  # table → the nodes that stop one of its indexes
 
-    def must_yield(self, hosted: HostedReplica) -> bool:
-        """Return whether the table must give up what it can: one of the partition's nodes blames it.
+    def is_blamed(self, hosted: HostedReplica) -> bool:
+        """Return whether one of the partition's live nodes blames its table."""
+        return bool(self._by_node and self._blaming(hosted.table_id, self._live_nodes(hosted)))
 
-        So it must if a node is down to its last reserve, and blames no table for that.
+    def must_yield(self, hosted: HostedReplica) -> bool:
+        """Return whether the table must give up what it can, because it `is_blamed`.
+
+        So it must if a live node is down to its last reserve, and blames no table for that.
         """
-        if not (self._by_node or self._space.short or self._peers.short_nodes):
-            return False
-        short = self._peers.short_nodes | ({hosted.node_of(hosted.replica.replica)} if self._space.short else set())
-        return any(
-            hosted.table_id in self._by_node[node] if node in self._by_node else node in short
-            for node in map(hosted.node_of, hosted.replica.voters)
-        )
+        short = self._peers.short_nodes | ({self._node} if self._space.short else set())
+        short -= self._by_node.keys()
+        return self.is_blamed(hosted) or bool(short and short.intersection(self._live_nodes(hosted)))
+
+    def _live_nodes(self, hosted: HostedReplica) -> list[int]:
+        nodes = map(hosted.node_of, hosted.replica.voters)
+        return [node for node in nodes if node == self._node or is_live(self._peers, self._clock.boottime(), node)]
 
     def stops(self, hosted: HostedReplica) -> bool:
         """Return whether the partition's table is stopped."""
@@ -99,7 +106,9 @@ class Blame:
 def _remedy(table: Table) -> str:
     if table.internal:
         return _ADD_SPACE.capitalize()
+    # Another region's deletes wait behind its refused puts.
+    delete = "Delete items in this region" if table.replicas and not table.journal else "Delete items or the table"
     if table.streams:
         stream = f"free its stream with trizone table discard-stream {table.name}"
-        return f"Delete items or the table, {stream}, {_ADD_SPACE}"
-    return f"Delete items or the table, {_ADD_SPACE}"
+        return f"{delete}, {stream}, {_ADD_SPACE}"
+    return f"{delete}, {_ADD_SPACE}"

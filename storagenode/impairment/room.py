@@ -19,6 +19,7 @@ from typing import Final
 
 import msgspec
 
+from trizone.cluster import ledger
 from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.runtime.disk import Disk
 from trizone.cluster.runtime.files import read_file, replace_file
@@ -125,7 +126,8 @@ class RecoveryRoom:
             owed = 0 if snapshot is None else -snapshot.manifest.size
         else:
             owed = live if snapshot is None else max(0, live - snapshot.manifest.content_bytes)
-        return StoreSize(hosted.partition_id, owner, file, live, owed, hosted.health == WHOLE)
+        is_shared = table is not None and table.internal == ledger.PURPOSE
+        return StoreSize(hosted.partition_id, owner, file, live, owed, hosted.health == WHOLE, is_shared)
 
     def _publish(self) -> None:
         """Tell the peers which tables are blamed, if that has changed."""

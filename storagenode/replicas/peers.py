@@ -50,6 +50,8 @@ from trizone.storagenode.replicas.vitals import NodeVitals
 
 INCARNATION_SHIFT = 32
 """Beat numbers start at the incarnation shifted by this, so that they rise across restarts."""
+LIVE_TIMEOUT_S = 5.0
+"""A node that answered a beat within this time is live."""
 GREET_INTERVAL_S = 0.5
 EARLY_VOTES_MAX, EARLY_VOTES_PER_PARTITION = 1024, 8
 """Limits on what is kept for replicas that are not open yet: partitions, and messages for each."""
@@ -482,3 +484,8 @@ def replica_on(hosted: HostedReplica, node: int) -> int | None:
     """Return the id of the partition's member on `node`, or None."""
     members = hosted.replica.membership.members
     return next((member.replica for member in members if hosted.node_of(member.replica) == node), None)
+
+
+def is_live(peers: Peers, now: float, node: int) -> bool:
+    """Return whether the node was heard from recently, not counting this process's own stalls."""
+    return now - peers.last_heard(node) < LIVE_TIMEOUT_S * peers.timing.scale + peers.lateness.stalled(now)

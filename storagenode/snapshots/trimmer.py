@@ -10,11 +10,13 @@ stay for all followers and for live ones. A *log replica* votes and stores the l
 from __future__ import annotations
 
 import sys
+from functools import partial
 from typing import Final
 
 from trizone.cluster.settings import DEFAULT_LOG_BYTES_MAX
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.node_parts import NodeParts
+from trizone.storagenode.replicas.peers import is_live
 from trizone.storagenode.replicas.states import StorePurpose
 from trizone.storagenode.snapshots.trimming import (
     KEEP_FOR_ALL,
@@ -29,8 +31,6 @@ from trizone.storagenode.storage.custody import is_relied_on
 
 URGENT_LOG_SHARE: Final = 1.5
 """Of its part of the disk (`space/growth.py`), which is half of what the disk can spare."""
-LIVE_TIMEOUT_S: Final = 5.0
-"""A node that answered a beat (the heartbeat between two nodes) within this time is live."""
 
 
 class LogTrimmer:
@@ -148,7 +148,8 @@ class LogTrimmer:
         replicas = {hosted.partition_id: hosted for hosted in self._replicas}
         damage_floor = self._damaged_segments.newest + 1
         # Says by node whether to keep the entries that its followers lack. None keeps them for no follower.
-        keeps_for = None if fullness > KEEP_FOR_LIVE else (self._is_live if fullness > KEEP_FOR_ALL else _every_node)
+        for_live = partial(is_live, self._peers, self._clock.boottime())
+        keeps_for = None if fullness > KEEP_FOR_LIVE else (for_live if fullness > KEEP_FOR_ALL else _every_node)
         for partition in log.partitions():
             hosted = replicas.get(partition)
             if hosted is None:  # it is being opened or dropped
@@ -180,12 +181,6 @@ class LogTrimmer:
     def _released(self, hosted: HostedReplica) -> int:
         """Return the position up to which a log replica has already released its entries."""
         return max(self._released_to.get(hosted.partition_id, 0), self._log.snapshot_position(hosted.partition_id))
-
-    def _is_live(self, node: int) -> bool:
-        """Return whether the node was heard from recently, not counting this process's own stalls."""
-        now = self._clock.boottime()
-        timeout_s = LIVE_TIMEOUT_S * self._peers.timing.scale + self._peers.lateness.stalled(now)
-        return now - self._peers.last_heard(node) < timeout_s
 
     def _on_trimmed(self, first_positions: dict[int, int]) -> None:
         """Notify each Raft replica of the first position that is left in its log."""

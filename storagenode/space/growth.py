@@ -13,7 +13,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Final, NamedTuple
 
 COPIES: Final = 2
@@ -48,6 +48,8 @@ class StoreSize(NamedTuple):
     """What its snapshot must still grow by. It is negative for one that will be deleted."""
     is_settled: bool = True
     """False while it is being rebuilt, when its size says nothing about its table."""
+    is_shared: bool = False
+    """True for the ledger, which grows by the transactions of all tables."""
 
 
 class DiskBudget(NamedTuple):
@@ -86,6 +88,11 @@ def budget_of(stores: Sequence[StoreSize], *, free: int, log: int, keeps_room: b
     return DiskBudget(needed, margin, slack, log_room, usual // ALLOWANCE_SHARE)
 
 
+def _has_room(budget: DiskBudget, unmeasured: int) -> bool:
+    """Return whether a ceiling may go, even if stores of `unmeasured` bytes come back and need their room."""
+    return (budget.slack - (1 + COPIES) * unmeasured) * LIFT_SHARE >= budget.needed + budget.margin
+
+
 @dataclass(slots=True)
 class _Stint:
     """A table's growth on a crowded disk, since it began or was last judged."""
@@ -93,6 +100,8 @@ class _Stint:
     since: float
     grown: int = 0
     steps: int = 0
+    beside: Counter[int] = field(default_factory=Counter)
+    """For a shared table, how much each other table has grown meanwhile."""
 
 
 class GrowthJudge:
@@ -111,13 +120,18 @@ class GrowthJudge:
             sizes[each.table] += each.live
         unsettled = {each.table for each in stores if not each.is_settled}
         grown = self._growth(stores)
-        has_room = budget.slack * LIFT_SHARE >= budget.needed + budget.margin and unsettled.isdisjoint(self.ceilings)
-        self.ceilings = {table: each for table, each in self.ceilings.items() if table in sizes and not has_room}
+        self.ceilings = {
+            table: each
+            for table, each in self.ceilings.items()
+            if table in sizes and not _has_room(budget, each.size if table in unsettled else 0)
+        }
         self._stints = {table: each for table, each in self._stints.items() if table in sizes and budget.slack < 0}
         if budget.slack < 0 and grown:
             for table in grown.keys() - self.ceilings.keys():
                 stint = self._stints.setdefault(table, _Stint(since))
                 stint.grown, stint.steps = stint.grown + grown[table], stint.steps + 1
+            for table in {each.table for each in stores if each.is_shared} & self._stints.keys():
+                self._stints[table].beside.update({other: size for other, size in grown.items() if other != table})
             self._judge(sizes, budget, now)
         stays = self.blamed & unsettled
         self.blamed = frozenset(
@@ -138,16 +152,19 @@ class GrowthJudge:
     def _judge(self, sizes: Mapping[int, int], budget: DiskBudget, now: float) -> None:
         """Give a ceiling to each table that has used up its allowance, unless it is slow.
 
-        It is slow beside another growing table, or if all of those together are slow beside each that has a ceiling.
+        It is slow beside another growing table. While some margin is left, it also is if all of those together are slow
+        beside each that has a ceiling. A shared table may grow through any other, so those must be slow beside it.
         """
         stints = self._stints
         rates = {table: each.grown / (now - each.since) for table, each in stints.items() if now > each.since}
         fastest = max((rate for table, rate in rates.items() if stints[table].grown >= NOISE_BYTES), default=0.0)
         is_fast = sum(rates.values()) * SLOW_FACTOR >= min((each.rate for each in self.ceilings.values()), default=0.0)
+        is_fast |= budget.slack < -budget.margin
         allowance = max(NOISE_BYTES, budget.allowance // max(len(rates), 1))
         for table, rate in rates.items():
             if (stint := stints[table]).grown >= allowance and stint.steps >= STEPS_MIN:
                 del stints[table]
-                if is_fast and rate * SLOW_FACTOR >= fastest:
+                is_alone = max(stint.beside.values(), default=0) * SLOW_FACTOR < stint.grown
+                if is_fast and is_alone and rate * SLOW_FACTOR >= fastest:
                     # A little below its size, so that rows which expire by themselves do not end the refusal.
                     self.ceilings[table] = Ceiling(sizes[table] - min(stint.grown, sizes[table] // 4), rate)

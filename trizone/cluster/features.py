@@ -182,6 +182,9 @@ class Feature(IntEnum):
     CHECKPOINT_BASES = 49
     """A large store's log is trimmed at its checkpoint, and it has no standing snapshot."""
 
+    DISCARDED_STREAMS = 50
+    """A leader deletes the records of a stream that its table no longer lists. An older one would keep them."""
+
 
 SUPPORTED_LEVEL = int(max(Feature))
 """The highest level that this version can read."""

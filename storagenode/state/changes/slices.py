@@ -7,6 +7,7 @@ A *change row* is stored under the log position of its entry. It holds an item b
 from __future__ import annotations
 
 from contextlib import closing
+from itertools import accumulate
 from typing import Final, NamedTuple
 
 from trizone.dynamo.change import ChangeRow, Touch, decode_change
@@ -50,6 +51,12 @@ def has_change(store: StoreRows, after: int, to: int) -> bool:
     """Whether there is a change row above one position and up to another."""
     with closing(store.rows(layout.change_key(after + 1), layout.change_key(to + 1))) as rows:
         return next(rows, None) is not None
+
+
+def changes_reach(store: StoreRows, after: int, size: int) -> bool:
+    """Whether the change rows above a position have at least so many bytes."""
+    with closing(store.rows(layout.change_key(after + 1), layout.prefix_end(layout.CHANGE))) as rows:
+        return any(total >= size for total in accumulate(len(key) + len(row) for key, row in rows))
 
 
 def expect_changes(after: int, probe: RowProbe) -> None:

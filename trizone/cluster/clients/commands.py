@@ -129,6 +129,8 @@ class DiscardStreams(AdminCommand[list[str]], frozen=True):
 
     async def run(self, admin: AdminConnection) -> list[str]:
         """Remove them from the table's definition. Storage nodes trim a stream that is not listed there."""
+        if not (await admin.topology()).enabled(Feature.DISCARDED_STREAMS):
+            raise validation("Older storage nodes would keep the stream's records: finish the upgrade first.")
         labels: list[str] = []
 
         def without_streams(old: Table) -> Table:

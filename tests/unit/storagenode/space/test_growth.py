@@ -23,7 +23,7 @@ class Node:
                 self.sizes[table] += change
                 self.files[table] = max(self.files[table], self.sizes[table])
             stores = [
-                StoreSize(table, table, self.files[table], size, is_settled=table not in self.unsettled)
+                StoreSize(table, table, self.files[table], size, 0, table not in self.unsettled, table == "ledger")
                 for table, size in self.sizes.items()
             ]
             self.now += 1
@@ -98,7 +98,29 @@ def test_a_ceiling_goes_with_its_table_or_once_there_is_clearly_room():
 def test_a_rebuild_neither_causes_nor_ends_a_blame():
     node = Node({"blamed": Ceiling(9 * MB, MB)}, blamed=10 * MB, other=10 * MB)
     node.unsettled = {"blamed", "other"}
-    assert node.step(AMPLE, blamed=-10 * MB, other=-10 * MB) == {"blamed"}
+    assert node.step(CROWDED._replace(slack=40 * MB), blamed=-10 * MB, other=-10 * MB) == {"blamed"}
     assert node.step(times=9, blamed=MB, other=5 * MB) == {"blamed"}
     node.unsettled = set()
     assert node.step(blamed=MB, other=5 * MB) == {"blamed"}
+
+
+def test_a_ceiling_of_a_table_that_cannot_be_measured_goes_once_the_slack_covers_it_and_holds_no_other():
+    node = Node({"halted": Ceiling(9 * MB, MB), "other": Ceiling(9 * MB, MB)}, halted=10 * MB, other=10 * MB)
+    node.unsettled = {"halted"}
+    assert node.step(CROWDED._replace(slack=40 * MB), halted=-10 * MB) == {"halted"}
+    assert not node.step(AMPLE)
+
+
+def test_once_the_margin_is_used_up_a_slow_table_is_blamed_but_not_a_steady_one():
+    node = Node(fast=MB, slow=MB, steady=MB)
+    assert node.step(times=4, fast=MB) == {"fast"}
+    used_up = CROWDED._replace(slack=-CROWDED.margin - 1)
+    for change in (50 * KB, -50 * KB) * 100:
+        node.step(used_up, slow=50 * KB, steady=change)
+    assert node.judge.blamed == {"fast", "slow"}
+
+
+def test_the_ledger_is_blamed_only_if_it_grows_on_after_the_tables_have_stopped():
+    node = Node(table=MB, ledger=MB)
+    assert node.step(times=20, table=MB // 4, ledger=MB) == {"table"}
+    assert node.step(times=9, ledger=MB) == {"table", "ledger"}
