@@ -165,7 +165,8 @@ class Durability:
         except NoBaseError as error:
             replica.checkpoints = []
             if (parent := replica.parent) is not None and self._covers_children(parent):
-                replica.owes = True
+                # A child of a parent that came from a peer without its items begins empty, and awaits a peer's copy.
+                replica.owes |= not any(each.is_released for each in self._snapshots_of(parent))
             elif parent is not None and not parent.owes and self._is_here(parent):
                 replica.owes = False  # it has relied on a parent that is damaged
             else:
