@@ -213,17 +213,19 @@ def test_a_table_with_a_halted_store_resumes_on_a_larger_disk():
 def test_a_runaway_of_transactions_does_not_stop_those_of_a_bystander():
     async def story(site):
         def transact(table, number, size):
-            puts = [{"Put": {"TableName": table, "Item": site.item(f"{number}-{each}", size)}} for each in range(8)]
-            return site.call("TransactWriteItems", TransactItems=puts)
+            put = {"Put": {"TableName": table, "Item": site.item(number, size)}}
+            delete = {"Delete": {"TableName": "empty", "Key": key(table)}}  # so that the ledger grows fastest
+            return site.call("TransactWriteItems", TransactItems=[put, delete])
 
         await site.make(RUNAWAY)
-        site.limit_disks(12 << 20)
+        await site.make("empty")
+        site.limit_disks(8 << 20)
         async with site.beside(lambda _: transact(BYSTANDER, 0, 10)):
-            _, error = await site.fill(lambda number: transact(RUNAWAY, number, 1200), per_step=8)
+            _, error = await site.fill(lambda number: transact(RUNAWAY, number, 200), per_step=24)
             assert "Table events fills" in error["message"]
         assert blamed(site) == {site.topology.table_named(RUNAWAY).id}
 
-    run(story, partitions=2)
+    run(story)
 
 
 @pytest.mark.rotating
@@ -274,12 +276,30 @@ def test_the_verdict_of_a_dead_node_costs_no_backlog():
         await site.a.crash()
         await asyncio.sleep(10)
         site.cluster.storage.archive.available = False
-        for _ in range(15):
+        for _ in range(40):
             assert not await site.write(0, 100_000)
         await asyncio.sleep(10)
         before = [each.hosted_of(RUNAWAY)[0].partition.readers.positions[ARCHIVE_READER] for each in others]
-        await asyncio.sleep(40)
+        await asyncio.sleep(70)
         assert [each.hosted_of(RUNAWAY)[0].partition.readers.positions[ARCHIVE_READER] for each in others] == before
+
+    run(story)
+
+
+@pytest.mark.rotating
+def test_a_deleted_table_keeps_its_stream_if_only_a_silent_node_blames_it():
+    async def story(site):
+        site.limit_disks(1 << 30, [site.b, site.c])
+        await site.make(RUNAWAY, **STREAMED)
+        await site.fill(lambda number: site.write(number, 100_000), seconds=4)
+        assert blamed(site)
+        assert not site.a.node.space.short
+        site.a.process.stop()
+        await asyncio.sleep(4)
+        await site.must("DeleteTable", TableName=RUNAWAY)
+        await asyncio.sleep(5)
+        assert site.topology.remains
+        site.a.process.resume()
 
     run(story)
 
