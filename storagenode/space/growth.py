@@ -112,6 +112,7 @@ class GrowthJudge:
         self.blamed = frozenset(ceilings)
         self._peaks: dict[int, int] = {}  # by partition
         self._stints: dict[int, _Stint] = {}
+        self._grown_beside = 0  # by tables without a ceiling, since the crowded disk has one with a ceiling
 
     def observe(self, stores: Sequence[StoreSize], budget: DiskBudget, since: float, now: float) -> None:
         """Take a measurement. Any growth has happened between the times `since` and `now`."""
@@ -126,8 +127,11 @@ class GrowthJudge:
             if table in sizes and not _has_room(budget, each.size if table in unsettled else 0)
         }
         self._stints = {table: each for table, each in self._stints.items() if table in sizes and budget.slack < 0}
+        if budget.slack >= 0 or not self.ceilings:
+            self._grown_beside = 0
         if budget.slack < 0 and grown:
             for table in grown.keys() - self.ceilings.keys():
+                self._grown_beside += grown[table]
                 stint = self._stints.setdefault(table, _Stint(since))
                 stint.grown, stint.steps = stint.grown + grown[table], stint.steps + 1
             for table in {each.table for each in stores if each.is_shared} & self._stints.keys():
@@ -152,14 +156,15 @@ class GrowthJudge:
     def _judge(self, sizes: Mapping[int, int], budget: DiskBudget, now: float) -> None:
         """Give a ceiling to each table that has used up its allowance, unless it is slow.
 
-        It is slow beside another growing table. While some margin is left, it also is if all of those together are slow
-        beside each that has a ceiling. A shared table may grow through any other, so those must be slow beside it.
+        It is slow beside another growing table, or if all of those together are slow beside each that has a ceiling.
+        The latter ends once the margin is used up and they have grown by a usual one themselves: a fast table may have
+        used up the first. A shared table may grow through any other, so those must be slow beside it.
         """
         stints = self._stints
         rates = {table: each.grown / (now - each.since) for table, each in stints.items() if now > each.since}
         fastest = max((rate for table, rate in rates.items() if stints[table].grown >= NOISE_BYTES), default=0.0)
         is_fast = sum(rates.values()) * SLOW_FACTOR >= min((each.rate for each in self.ceilings.values()), default=0.0)
-        is_fast |= budget.slack < -budget.margin
+        is_fast |= budget.slack < -budget.margin and self._grown_beside >= ALLOWANCE_SHARE * budget.allowance
         allowance = max(NOISE_BYTES, budget.allowance // max(len(rates), 1))
         for table, rate in rates.items():
             if (stint := stints[table]).grown >= allowance and stint.steps >= STEPS_MIN:

@@ -115,7 +115,8 @@ def test_once_the_margin_is_used_up_a_slow_table_is_blamed_but_not_a_steady_one(
     node = Node(fast=MB, slow=MB, steady=MB)
     assert node.step(times=4, fast=MB) == {"fast"}
     used_up = CROWDED._replace(slack=-CROWDED.margin - 1)
-    for change in (50 * KB, -50 * KB) * 100:
+    assert node.step(used_up, 200, slow=50 * KB) == {"fast"}, "it has not used up the margin itself"
+    for change in (50 * KB, -50 * KB) * 150:
         node.step(used_up, slow=50 * KB, steady=change)
     assert node.judge.blamed == {"fast", "slow"}
 
