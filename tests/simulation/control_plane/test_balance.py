@@ -59,6 +59,7 @@ def test_nodes_end_with_similar_bytes():
 def test_replicas_leave_a_disk_before_it_is_short_of_space():
     async def story(made):
         await made.write(200)
+        await asyncio.sleep(15)  # the log is trimmed, or it would yield so much room that the replicas could return
         member = made.node(max(ZONE, key=lambda name: held(made, name)))
         before = {each.partition_id for each in member.hosted_all()}
 
@@ -72,4 +73,4 @@ def test_replicas_leave_a_disk_before_it_is_short_of_space():
         assert member.name == min(ZONE, key=lambda name: held(made, name))
         await stays(made)
 
-    run((1, 2, 1), story, seed=1, disk_reserve_bytes=1 << 20)
+    run((1, 2, 1), story, seed=1, disk_reserve_bytes=1 << 20, log_keep_seconds=1.0)
