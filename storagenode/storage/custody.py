@@ -186,7 +186,9 @@ class Custody:
             if self.is_kept(ids):
                 kept.append(ids)
                 if not self.roll_back(ids):
-                    self.suspects[ids] = "its store does not fit the record of its checkpoint, so one of them is damaged"
+                    self.suspects[ids] = (
+                        "its store does not fit the record of its checkpoint, so one of them is damaged"
+                    )
                 elif stop is LastStop.KEEPS_CRASHING:
                     self.suspects[ids] = "the process crashed again and again"
             elif not (stop.trusted or (stop is LastStop.MACHINE_CRASHED and self._stores.roll_back(*ids))):

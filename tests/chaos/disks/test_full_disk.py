@@ -256,3 +256,24 @@ def test_stores_are_not_trusted_after_their_volume_was_mounted_again(disks, tmp_
     disks.run("umount", container, disk)
     disks.run("mount", "-o", "loop", disks.image(disk), disk)
     assert stop_files.last_stop(LocalDisk(), str(disks.outside(disk))) is stop_files.LastStop.MACHINE_CRASHED
+
+
+@pytest.mark.rotating
+@pytest.mark.parametrize("large_store_bytes", [1 << 30, 1 << 20], ids=["small", "large"])
+def test_the_table_that_fills_the_disk_is_refused_alone_and_resumes_after_deletes(disks, tmp_path, large_store_bytes):
+    disks.mount("tmpfs", tmp_path / "disk", 400)
+    settings = ("--set", f"large_store_bytes={large_store_bytes}", "--set", "partitions_per_table=1")
+    with running(disks, tmp_path / "disk/data", 0, *settings) as client:
+
+        def put(number):
+            assert accepts(client, "orders", 1)
+            client.put_item(TableName="events", Item={"id": {"S": f"at {number}"}, "data": {"B": os.urandom(300_000)}})
+
+        create(client, "events")
+        create(client, "orders")
+        with pytest.raises(ClientError, match="Table events fills the disks of us-east-1"):
+            list(map(put, range(1000)))
+        for number in range(count(client, "events") * 4 // 5):
+            client.delete_item(TableName="events", Key={"id": {"S": f"at {number}"}})
+            assert accepts(client, "orders", 1)
+        eventually(lambda: accepts(client, "events", 5, 300_000), timeout=TIMEOUT_S)

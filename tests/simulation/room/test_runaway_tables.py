@@ -40,6 +40,7 @@ from trizone.storagenode.upkeep.repair import Repairs
 
 pytestmark = pytest.mark.extended
 
+NORTH = "eu-north-1"
 TODAY = "The storage nodes are short of disk space: only reads and deletes are served"
 
 
@@ -314,7 +315,9 @@ def test_transactions_that_only_overwrite_are_refused_when_their_records_fill_th
         site.limit_disks(site.a.disk.capacity - site.a.node.space.free + (6 << 20))
         async with site.beside(lambda _: site.write("tiny", 10, BYSTANDER)):
             _, error = await site.fill(transact, per_step=2)
-            assert (" Table events fills" if partitions == 1 else " fill") in error["message"]
+            assert (" Table events fills" if partitions == 1 else " The records of transactions fill") in error[
+                "message"
+            ]
 
     run_on_small_disks(story, partitions=partitions, large_store_bytes=1, log_segment_bytes=128 << 10)
 
@@ -393,6 +396,24 @@ def test_only_the_runaway_cuts_off_an_absent_region(run):
         assert not any(each.partition.readers.cut_off for each in east.replicas(BYSTANDER))
 
     run(story, regions=(EAST, WEST))
+
+
+@pytest.mark.slow
+def test_a_strong_table_is_refused_and_keeps_its_journal_for_an_absent_region():
+    async def story(east, _west, north):
+        await east.make(RUNAWAY)
+        updates = [{"Create": {"RegionName": region}} for region in (WEST, NORTH)]
+        await east.must("UpdateTable", TableName=RUNAWAY, ReplicaUpdates=updates, MultiRegionConsistency="STRONG")
+        await north.resumes()
+        async with east.beside():
+            await north.stop()
+            _, error = await east.fill(lambda number: east.write(number % 2, 100_000))
+            assert "short of disk space" in error["message"]
+            north.cluster.start()
+            await east.resumes()
+        assert await north.keys(RUNAWAY) == await east.keys(RUNAWAY)
+
+    run_on_small_disks(story, regions=(EAST, WEST, NORTH), large_store_bytes=1)
 
 
 @pytest.mark.rotating
