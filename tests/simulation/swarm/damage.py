@@ -10,13 +10,13 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from storagenode.storage.checkpoints.record import CheckpointKind, kind_of
 from tests.simulation.faults.disks import unlucky_node
 from tests.simulation.faults.lasting import machines_in
 from tests.simulation.faults.lost_writes import roll_back
 from tests.simulation.faults.storm import Fault, Storm
 from tests.simulation.harness.cluster import Member, NodeMember
 from tests.support.damage.pages import WRONG_TRANSACTIONS, Pages, change_last_transaction, damaged, put_back
+from trizone.storagenode.storage.checkpoints.record import CheckpointKind, kind_of
 
 LATER_PAGE, LOCK_FILE = "leaf of a later transaction", "lock file"
 PAGE_DAMAGES: Final = (
