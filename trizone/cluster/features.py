@@ -185,6 +185,9 @@ class Feature(IntEnum):
     DISCARDED_STREAMS = 50
     """A leader deletes the records of a stream that its table no longer lists. An older one would keep them."""
 
+    RESUMED_BACKUPS = 51
+    """A table's manifest records how far a snapshot, a backup's read-back and the scrub have come."""
+
 
 SUPPORTED_LEVEL = int(max(Feature))
 """The highest level that this version can read."""
