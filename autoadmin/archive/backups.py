@@ -1,4 +1,4 @@
-"""Completes one table's backups: verifies each by reading it back, writes its manifest, and records its deletion.
+"""Completes one table's backups: has each read back (read_back.py), writes its manifest, and records its deletion.
 
 A backup is a moment in the table's archived history. Its *contents* are the *runs* (immutable objects of sorted rows)
 that restore that moment: those of a snapshot, and those with the changes between the snapshot and the moment. The
@@ -23,55 +23,29 @@ from __future__ import annotations
 
 import contextlib
 import logging
-from collections.abc import AsyncGenerator, Mapping, Sequence
-from dataclasses import dataclass
+from collections.abc import Mapping, Sequence
 from typing import Final
 
 from msgspec.structs import replace
 
 from trizone.autoadmin.archive.context import ArchiverContext
 from trizone.autoadmin.archive.needs import Needs, with_changed_backups
+from trizone.autoadmin.archive.read_back import ReadBack
 from trizone.autoadmin.archive.sweep import Sweeper
 from trizone.autoadmin.archive.writer import NoRoomToCopyError, TableWriter
 from trizone.autoadmin.catalog.record_changes import with_records
-from trizone.cluster.archive import manifest as manifests
 from trizone.cluster.archive import names
 from trizone.cluster.archive.check import DAMAGED, TableCheck
 from trizone.cluster.archive.encoding import ArchiveDamagedError, encode_document
 from trizone.cluster.archive.folder import NotArchivedError, TableFolder, names_in
-from trizone.cluster.archive.history import PastItem, items_at
-from trizone.cluster.archive.manifest import Contents, Run, TableSnapshot, needs_snapshot
+from trizone.cluster.archive.manifest import Contents, Run, needs_snapshot
 from trizone.cluster.archive.records import DELETED_BACKUPS, ArchivedPeriod, Backup, BackupManifest
-from trizone.cluster.key_range import ALL_KEYS, KeyRange
-from trizone.cluster.runtime.pace import JobSteps
 from trizone.dynamo.codec import CorruptItem
-from trizone.dynamo.keys import next_key
 
 TRY_AGAIN_S: Final = 600.0
 """How long a backup that failed is skipped, and listed as a problem, before the next attempt."""
-READ_SPEEDUP: Final = 4
-"""Reading back takes no work of the storage nodes, so it may be this much faster than a snapshot."""
 
 _log = logging.getLogger(__name__)
-
-
-@dataclass
-class _Verification:
-    """The progress of reading one moment's contents back.
-
-    `items` counts the items below the row key `position`. `pages` is the suspended reader; it is None at first and
-    after an error, and the next step then opens a new one at `position`.
-    """
-
-    snapshot: TableSnapshot | None
-    """None if the table's manifest does not cover the backup."""
-    contents: Contents
-    position: bytes = ALL_KEYS.low
-    items: int = 0
-    size: int = 0
-    pages: AsyncGenerator[list[PastItem], None] | None = None
-    uncopied: list[Run] | None = None
-    """The runs that are only in a parent's folder."""
 
 
 class BackupKeeper:
@@ -85,7 +59,8 @@ class BackupKeeper:
         self._folder = writer.folder
         self._sweeper = sweeper
         self._context = context
-        self._verification: _Verification | None = None
+        self._verification: ReadBack | None = None
+        self._inherited: list[Run] | None = None  # its runs that are only in a parent's folder, once they are known
         # The id of the backup that is being adopted (see `_adopt`), and the runs that are left to copy.
         self._adopting: tuple[str, list[Run]] | None = None
         # By backup id: the boot time of its last failure, and the message for the operator.
@@ -99,6 +74,11 @@ class BackupKeeper:
         return self._verification.contents.runs if self._verification else ()
 
     @property
+    def read_items(self) -> int | None:
+        """How many items the verification in progress has counted; None if there is none."""
+        return self._verification.items if self._verification else None
+
+    @property
     def problems(self) -> list[str]:
         """A message for the operator about each backup that failed in the last `TRY_AGAIN_S`."""
         now = self._context.clock.boottime()
@@ -110,9 +90,9 @@ class BackupKeeper:
 
     async def close(self) -> None:
         """Abandon the verification in progress, if any, and close its reader."""
-        reading, self._verification = self._verification, None
-        if reading is not None and reading.pages is not None:
-            await reading.pages.aclose()
+        reading, self._verification, self._inherited = self._verification, None, None
+        if reading is not None:
+            await reading.close()
 
     async def step(self, needs: Needs) -> None:
         """Record deletions, and then do about one run's worth of work. New backups go before those to adopt."""
@@ -126,6 +106,8 @@ class BackupKeeper:
             unlisted = self.without_failed(needs.unlisted)
             with contextlib.suppress(NoRoomToCopyError):  # a later step tries again; the writer sets `lacks_room`
                 self.is_busy = await self._verify_next(creating) or await self._adopt(unlisted)
+        if self._writer.saved.counting and not needs.creating:
+            await self._writer.save(replace(self._writer.saved, counting=None))
 
     async def _record_deletions(self, deleted: dict[str, str]) -> None:
         """Start the grace period of the deleted backups' manifests, and remove the deletion records from the catalog.
@@ -163,7 +145,7 @@ class BackupKeeper:
             if reading.snapshot is not None and reading.contents.keys is not None:  # the table may have a new key
                 reading.contents = replace(reading.contents, keys=self._writer.saved.keys)
             try:
-                if await self._copy_inherited(reading) and await self._read(reading):
+                if await self._copy_inherited(reading) and await reading.step():
                     await self._check_count_and_publish(reading, backups)
             except ArchiveDamagedError as error:
                 await self.close()
@@ -202,7 +184,7 @@ class BackupKeeper:
             if must_be_encrypted and not all(run.is_sealed for run in contents.runs):
                 continue  # an encrypted table's backup waits for an encrypted snapshot
             if {run.name for run in contents.runs}.isdisjoint(saved.damaged):
-                self._verification = _Verification(snapshot, contents)
+                self._verification = ReadBack(self._writer, self._context, snapshot, contents)
                 return True
         saved = self._writer.saved
         # Wait if a requested snapshot is not due yet, or if one is due. With 0 days, mere age makes none due.
@@ -228,7 +210,7 @@ class BackupKeeper:
         except ArchiveDamagedError:
             self._fail_all(backups)
         else:
-            self._verification = _Verification(None, stored.contents)
+            self._verification = ReadBack(self._writer, self._context, None, stored.contents)
             self._sweeper.forget()  # the copies of an earlier attempt are needed again
 
     def _fail_all(self, backups: dict[str, Backup]) -> None:
@@ -241,11 +223,11 @@ class BackupKeeper:
         check.damage = {self._folder.data + name: DAMAGED for name in self._writer.saved.damaged}
         return await check.last_intact_before(time)
 
-    async def _copy_inherited(self, reading: _Verification) -> bool:
+    async def _copy_inherited(self, reading: ReadBack) -> bool:
         """Copy some of the runs that only a parent's folder has. Return whether this history's folder has all now."""
-        if reading.uncopied is None:
-            reading.uncopied = await self._uncopied(reading.contents)
-        return await self._copy_some(reading.uncopied)
+        if self._inherited is None:
+            self._inherited = await self._uncopied(reading.contents)
+        return await self._copy_some(self._inherited)
 
     async def _uncopied(self, contents: Contents) -> list[Run]:
         """Return the runs of `contents` that this history's folder lacks; none if the history has no parent."""
@@ -260,27 +242,7 @@ class BackupKeeper:
             await self._context.pace(size)
         return not runs
 
-    async def _read(self, reading: _Verification) -> bool:
-        """Read about one run's worth of items as a restore would, checking every checksum.
-
-        Return whether all are read.
-        """
-        pages = reading.pages or items_at(self._folder, reading.contents, KeyRange(reading.position, ALL_KEYS.high))
-        reading.pages = None
-        size_before = reading.size
-        steps = JobSteps(self._context.share)
-        async for page in pages:
-            await steps.rest()
-            reading.position = next_key(page[-1].key)
-            reading.items += len(page)
-            reading.size += sum(item.size for item in page)
-            if (size := reading.size - size_before) >= manifests.RUN_BYTES:
-                reading.pages = pages
-                await self._context.pace_backup(size // READ_SPEEDUP)
-                return False
-        return True
-
-    async def _check_count_and_publish(self, reading: _Verification, backups: dict[str, Backup]) -> None:
+    async def _check_count_and_publish(self, reading: ReadBack, backups: dict[str, Backup]) -> None:
         """Mark the backups as available if the items that were read match the table's count; else reject the snapshot.
 
         The count is ignored for a snapshot from after the backup's moment. Such a snapshot has passed the stores' row
@@ -293,6 +255,7 @@ class BackupKeeper:
             await self._reject_snapshot(reading, backups, reason)
             return
         contents = replace(reading.contents, items=reading.items)
+        await reading.remember()
         await self._writer.claim.renew()
         finished = {
             key: await self._publish(
@@ -303,7 +266,7 @@ class BackupKeeper:
         await self._update_catalog(finished)
         await self.close()
 
-    async def _reject_snapshot(self, reading: _Verification, backups: dict[str, Backup], reason: str) -> None:
+    async def _reject_snapshot(self, reading: ReadBack, backups: dict[str, Backup], reason: str) -> None:
         """Abandon a verification that gave wrong items, mark its snapshot as unusable, and request a new snapshot.
 
         If the contents came from the backup's own manifest, there is no snapshot to replace, and the backups fail.

@@ -25,6 +25,7 @@ from trizone.cluster.archive.encoding import ArchiveDamagedError, ArchiveKeyErro
 from trizone.cluster.archive.folder import names_in
 from trizone.cluster.archive.manifest import DAY_MS, Run, pruned
 from trizone.cluster.archive.periods import FOREVER, Period
+from trizone.cluster.features import Feature
 from trizone.cluster.objects.store import StoreFullError
 from trizone.cluster.runtime.clock import knows_time, may_delete_by_age
 
@@ -34,6 +35,8 @@ QUICK_CHECK_BYTES = 32 << 20
 """`verify_present` reads the runs only if their total size is at most this."""
 CHECKED_S = 600.0
 """A call of `verify_present` this soon after the last one skips the runs that are already verified."""
+SCRUBBED_PER_SAVE = 32
+"""How many runs a scrub verifies between two records of its progress."""
 
 
 class Upkeep:
@@ -170,18 +173,22 @@ class Upkeep:
         await self._context.pace(run.size)
 
     async def _scrub(self, needs: Needs) -> None:
-        """Verify the next run, starting a scrub if none is in progress. After the last run, record the time."""
+        """Verify the next run, newest first. Record the progress now and then, and after the last run the time."""
         if not self._unscrubbed:
-            self._unscrubbed = await self._all_runs(with_backups=True)
+            verified_from = self._writer.saved.scrubbed_from
+            runs = await self._all_runs(with_backups=True)
+            self._unscrubbed = [run for run in runs if not verified_from or run.name < verified_from]
             if needs.listed:
                 self._sweeper.soon()  # which finds the backups whose manifests are gone
         if self._unscrubbed:
             await self._verify(self._unscrubbed[-1])
-            self._unscrubbed.pop()
-            if not self._unscrubbed:
+            name, left = self._unscrubbed.pop().name, len(self._unscrubbed)
+            if not left:
                 self._sweeper.later()
+            elif left % SCRUBBED_PER_SAVE == 0 and self._context.control.topology.enabled(Feature.RESUMED_BACKUPS):
+                await self._writer.save(replace(self._writer.saved, scrubbed_from=name))
         if not self._unscrubbed:
-            await self._writer.save(replace(self._writer.saved, scrubbed_at=self._context.now_ms()))
+            await self._writer.save(replace(self._writer.saved, scrubbed_at=self._context.now_ms(), scrubbed_from=""))
 
     async def _copy_inherited(self) -> None:
         """Copy some runs from a parent's folder, newest first. The lists go last."""

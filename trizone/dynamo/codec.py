@@ -113,6 +113,19 @@ def opened(key: bytes, stored: bytes) -> tuple[int, bytes]:
     return size, body
 
 
+def verified_totals(rows: Iterable[tuple[bytes, bytes]]) -> tuple[int, int]:
+    """Verify the rows that hold an item, and return their number and the sum of their sizes. Raises CorruptItem."""
+    items, total, unpack = 0, 0, _SIZE_AND_CRC.unpack_from
+    for key, stored in rows:
+        if len(stored) > _BODY:
+            size, expected = unpack(stored)
+            if crc32(stored[_BODY:], crc32(key + stored[:_CRC_AT])) != expected:
+                raise CorruptItem(f"checksum mismatch in {len(stored)} bytes")
+            items += 1
+            total += size
+    return items, total
+
+
 def open_page(rows: Iterable[tuple[bytes, bytes]], size_max: int) -> tuple[bytes, list[bytes], int]:
     """Verify rows until their sizes reach `size_max`, and return the last key, the bodies and the sum of the sizes.
 

@@ -325,7 +325,7 @@ def test_a_table_and_its_backup_are_in_use_during_a_restore():
 
 
 def test_a_disk_that_is_short_of_space_gives_up_a_backlog_below_the_limit(monkeypatch):
-    monkeypatch.setattr("trizone.storagenode.feeds.archive_feed.MEASURED_BYTES", 1)
+    monkeypatch.setattr("trizone.storagenode.feeds.archive_feed.TINY_BYTES", 1)
 
     async def story(world):
         await world.recover()

@@ -14,7 +14,7 @@ from tests.simulation.checkers.restores import recovery_request, table_request
 from tests.simulation.harness.keys import OTHER_KEYS, REFUSED
 from tests.simulation.scenarios.histories import TABLE
 from tests.support.encrypted_tables import under
-from trizone.autoadmin.archive.backups import BackupKeeper
+from trizone.autoadmin.archive.read_back import ReadBack
 from trizone.autoadmin.archive.snapshot import SnapshotCopy
 from trizone.autoadmin.archive.upkeep import Upkeep
 from trizone.cluster.archive.catalog_copy import copy_of
@@ -179,7 +179,7 @@ def test_plain_objects_stay_readable_and_are_reported_until_they_are_gone():
 def test_a_backup_takes_the_key_that_its_table_gets_during_the_read_back(monkeypatch):
     async def story(copy, _objects):
         await copy.call("UpdateTable", TableName=TABLE, SSESpecification=under(FIRST))
-        reads = stall(monkeypatch, BackupKeeper, "_read")
+        reads = stall(monkeypatch, ReadBack, "step")
         await copy.call("CreateBackup", TableName=TABLE, BackupName="mine")
         await copy.expect(lambda: reads, "read the backup")
         await copy.call("UpdateTable", TableName=TABLE, SSESpecification=under(SECOND))

@@ -9,7 +9,7 @@ import pytest
 from tests.simulation.archive.stories import DAY_S, context_of, folder_of, parted, problems, restored, run, watch
 from tests.simulation.scenarios.histories import TABLE, ClusterCopy, archived_items
 from tests.support.simulated.objects import MemoryObjectStore
-from trizone.autoadmin.archive.backups import BackupKeeper
+from trizone.autoadmin.archive.read_back import ReadBack
 from trizone.cluster.archive.catalog_copy import read_latest
 from trizone.cluster.archive.manifest import TableManifest
 from trizone.cluster.archive.records import BACKUPS
@@ -276,8 +276,8 @@ def test_a_fork_needs_its_parent_until_an_inherited_system_backup_is_finished(mo
         is_readable = True
         await fork.expect(lambda: "still need" not in problems(fork), "finish the backup")
 
-    is_readable, read = False, BackupKeeper._read
-    monkeypatch.setattr(BackupKeeper, "_read", read_later)
+    is_readable, read = False, ReadBack.step
+    monkeypatch.setattr(ReadBack, "step", read_later)
     run(story)
 
 
@@ -385,8 +385,8 @@ def test_an_inherited_system_backup_without_its_tables_manifest_ends_its_pin(mon
             del objects[key]
         assert not is_intact or await restored(fork, [shown["BackupArn"]]) == fork.items
 
-    is_readable, read = False, BackupKeeper._read
-    monkeypatch.setattr(BackupKeeper, "_read", read_later)
+    is_readable, read = False, ReadBack.step
+    monkeypatch.setattr(ReadBack, "step", read_later)
     monkeypatch.setattr("trizone.autoadmin.archive.writer.inherited_manifest", no_manifest)
     monkeypatch.setattr("trizone.autoadmin.archive.backups.TRY_AGAIN_S", 15)
     run(story)

@@ -129,7 +129,7 @@ HISTORY_MUTANTS.add(
     "disaster recovery takes the manifest's last time",
     None,
     "the copy of the live archive restores",
-    replaced("trizone.cluster.archive.check.TableCheck", "_damaged", _no_damage),
+    replaced("trizone.cluster.archive.check.TableCheck", "damaged", _no_damage),
 )
 HISTORY_MUTANTS.add(
     "the last file is the only manifest",

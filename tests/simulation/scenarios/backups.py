@@ -22,6 +22,7 @@ from tests.simulation.harness.shape import Shape, draw_shape
 from tests.simulation.scenarios.histories import run_histories
 from tests.simulation.scenarios.scenario import Failed, Outcome, Scenario, StormPlan, Tally, make_table, run_scenario
 from tests.support.simulated.machine import START_OF_TIME, SimulatedClock, true_time
+from trizone.autoadmin.archive import read_back
 from trizone.autoadmin.archive.backups import BackupKeeper
 from trizone.cluster.catalog.jobs import JOBS
 
@@ -33,6 +34,7 @@ SMALL = {
     "cluster.archive.manifest.RUN_BYTES": 3_000,
     "cluster.archive.manifest.MERGED_RUNS": 3,
     "cluster.archive.manifest.SNAPSHOT_AFTER_BYTES": 15_000,
+    "cluster.archive.manifest.SNAPSHOT_AFTER_PERIODS": 1 / 7,
     "cluster.archive.encoding.BLOCK_BYTES": 600,
     "cluster.archive.history.RANGE_BYTES": 8_000,
     "cluster.archive.history.PAGE_ROWS": 7,
@@ -77,7 +79,7 @@ def run_backups(seed, plan=BackupsPlan()):
 
 
 def run_copies(seed):
-    with small_sizes(), _exact_counts() as miscounts:
+    with small_sizes(), _remembered_counts(seed), _exact_counts() as miscounts:
         run = run_histories(seed, encrypted=_is_encrypted(seed))
     writes, messages = (
         sum(len(copy.states) for copy in run.copies),
@@ -88,10 +90,15 @@ def run_copies(seed):
 
 
 def run_backup_storm(seed, plan=BackupsPlan()):
-    with small_sizes(), _exact_counts() as miscounts:
+    with small_sizes(), _remembered_counts(seed), _exact_counts() as miscounts:
         outcome = run_scenario(lambda folder: _Backups(seed, plan, folder)).outcome()
     outcome.violations += miscounts
     return outcome
+
+
+def _remembered_counts(seed):
+    """Have four of five seeds build each backup's count on the last one, as large tables do."""
+    return patch.object(read_back, "ALWAYS_READ_BYTES", 0 if seed % 5 else read_back.ALWAYS_READ_BYTES)
 
 
 @contextmanager

@@ -70,7 +70,7 @@ class TableCheck:
             if source.backup:
                 await self._check_copies(self.folder.backups + source.backup)
             # Without new damage the answer is final: all runs are intact, or no snapshot avoids the lost ones.
-            if (lost := {run.name for run in await self._damaged(contents.runs)}) <= damaged:
+            if (lost := {run.name for run in await self.damaged(contents.runs)}) <= damaged:
                 return not lost
             damaged |= lost
 
@@ -141,8 +141,8 @@ class TableCheck:
         for listed in (each for each in manifest.older if needed.overlaps(each.first, each.last)):
             named = await self._listed(listed)
             runs, lost = [*(named or ()), *runs], lost if named is not None else [*lost, listed]
-        lost += await self._damaged([run for run in runs if needed.overlaps(run.first, run.last)])
-        if items is None or await self._damaged(items):
+        lost += await self.damaged([run for run in runs if needed.overlaps(run.first, run.last)])
+        if items is None or await self.damaged(items):
             return None
         whole_until = min((max(each.first - 1, snapshot.first) for each in lost), default=needed.last)
         last = min(last, whole_until)
@@ -158,7 +158,7 @@ class TableCheck:
         await self._check_copies(self.folder.data + listed.name)
         return runs
 
-    async def _damaged(self, runs: Sequence[Run]) -> list[Run]:
+    async def damaged(self, runs: Sequence[Run]) -> list[Run]:
         """Return the damaged ones among the runs, checking those that were not checked before."""
         if self._sizes is None:
             self._sizes = {each.key: each.size async for each in self.folder.store.list(self.folder.data)}

@@ -13,7 +13,7 @@ from __future__ import annotations
 
 import asyncio
 import re
-from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Iterator, Sequence
 from typing import Final, NamedTuple, TypeVar
 
 import msgspec
@@ -56,10 +56,10 @@ class FoundManifest(NamedTuple):
     damaged: tuple[str, ...] = ()
 
 
-async def in_order(reads: Sequence[Callable[[], Awaitable[T]]]) -> AsyncIterator[T]:
-    """Run the reads `READS_AT_ONCE` at a time, and yield their results in order, up to the first error."""
-    for first in range(0, len(reads), READS_AT_ONCE):
-        for result in await asyncio.gather(*map(start, reads[first : first + READS_AT_ONCE])):
+async def in_order(reads: Sequence[Callable[[], Awaitable[T]]], at_once: int = READS_AT_ONCE) -> AsyncIterator[T]:
+    """Run so many reads at a time, and yield their results in order, up to the first error."""
+    for first in range(0, len(reads), at_once):
+        for result in await asyncio.gather(*map(start, reads[first : first + at_once])):
             yield unwrap(result)
 
 
@@ -244,9 +244,14 @@ class TableFolder:
         self, run: Run, blocks: list[Block], decoder: msgspec.msgpack.Decoder[T], cipher: TableCipher | None
     ) -> AsyncIterator[T]:
         """The rows of each of these consecutive blocks. Other tasks run between two blocks."""
-        if blocks:
-            start = blocks[0].start
-            data = await self.get(run.name, start, blocks[-1].end)
-            for block in blocks:
-                yield unpack(run, block, data[block.start - start : block.end - start], decoder, cipher)
-                await asyncio.sleep(0)
+        for block, packed in await self.packed_blocks(run, blocks):
+            yield unpack(run, block, packed, decoder, cipher)
+            await asyncio.sleep(0)
+
+    async def packed_blocks(self, run: Run, blocks: list[Block]) -> Iterator[tuple[Block, bytes]]:
+        """Read these consecutive blocks, and return each with its stored bytes, which are not verified yet."""
+        if not blocks:
+            return iter(())
+        start = blocks[0].start
+        data = await self.get(run.name, start, blocks[-1].end)
+        return ((block, data[block.start - start : block.end - start]) for block in blocks)

@@ -12,6 +12,7 @@ Times are milliseconds since the epoch. A parameter `keys` is a range of row key
 
 from __future__ import annotations
 
+import asyncio
 from bisect import bisect_left, bisect_right
 from collections.abc import AsyncGenerator, AsyncIterator, Callable, Iterable, Iterator, Sequence
 from functools import partial
@@ -19,7 +20,16 @@ from heapq import heappop, heappush
 from operator import attrgetter
 from typing import Final, NamedTuple, TypeAlias, TypeVar
 
-from trizone.cluster.archive.encoding import CHANGES, ITEMS, ArchiveDamagedError, Block, ChangeRow, ItemRow, last_key_of
+from trizone.cluster.archive.encoding import (
+    CHANGES,
+    ITEMS,
+    ArchiveDamagedError,
+    Block,
+    ChangeRow,
+    ItemRow,
+    last_key_of,
+    unpack,
+)
 from trizone.cluster.archive.folder import NotArchivedError, TableFolder, in_order
 from trizone.cluster.archive.manifest import Contents, Run
 from trizone.cluster.archive.periods import Period
@@ -35,6 +45,8 @@ RANGE_BYTES_MAX = 128 << 20
 PAGE_BYTES: Final = 256 << 10
 PAGE_ROWS = 500
 """A page ends at this many records or at `PAGE_BYTES`, whichever comes first."""
+RUNS_AHEAD: Final = 4
+"""How many of a snapshot's runs a tally fetches at once."""
 _BEFORE: Final = 2
 _AFTER: Final = 3
 """The places of the stored item before and after a change in a `ChangeRow`, which is (key, time, before, after)."""
@@ -58,6 +70,15 @@ class NetChange(NamedTuple):
     time: int
     old: bytes
     new: bytes
+
+
+class Tally(NamedTuple):
+    """What the rows up to `last_key` add to a table's items and size, and the size of the images that were `read`."""
+
+    last_key: bytes
+    items: int
+    size: int
+    read: int
 
 
 _Record = TypeVar("_Record", PastItem, NetChange)
@@ -91,20 +112,52 @@ async def items_at(folder: TableFolder, contents: Contents, keys: KeyRange) -> A
     `contents.period` spans the changes to fold: those between the snapshot and that time, and those made while the
     snapshot was read. Raises ObjectStoreError and CorruptItem.
     """
+    async for rows in _rows_at(folder, contents, keys, 1):
+        for page in _pages(_items(rows)):
+            yield page
+
+
+async def tally_items(folder: TableFolder, contents: Contents, keys: KeyRange) -> AsyncGenerator[Tally, None]:
+    """Verify the items that `items_at` would yield, and yield their totals. Raises likewise."""
+    async for rows in _rows_at(folder, contents, keys, RUNS_AHEAD):
+        items, size = codec.verified_totals(rows)
+        yield Tally(rows[-1][0], items, size, size)
+
+
+async def tally_changes(
+    folder: TableFolder, contents: Contents, period: Period, keys: KeyRange
+) -> AsyncGenerator[Tally, None]:
+    """Verify the changes of a period, and yield what they add to the totals. Raises as `items_at` does.
+
+    It reads every run of `contents` that ends in the period or later.
+    """
+    runs, cipher = [run for run in contents.changes if run.last >= period.first], await folder.cipher(contents.keys)
+    async for _, changes in _folded_changes(folder, cipher, runs, period, keys, _first_before_last_after):
+        for page in _slices(sorted(changes)):
+            old_items, old_size = codec.verified_totals([(key, changes[key][_BEFORE]) for key in page])
+            items, size = codec.verified_totals([(key, changes[key][_AFTER]) for key in page])
+            yield Tally(page[-1], items - old_items, size - old_size, size + old_size)
+
+
+async def _rows_at(
+    folder: TableFolder, contents: Contents, keys: KeyRange, runs_ahead: int
+) -> AsyncIterator[list[ItemRow]]:
+    """Yield the stored rows as of `contents.time`, also those of absent items, in lists that are never empty."""
     runs, fold = contents.snapshot, partial(state_at, contents.time)
     cipher = await folder.cipher(contents.keys)
     async for part, changes in _folded_changes(folder, cipher, contents.changes, contents.period, keys, fold):
         changed_keys, merged_count = sorted(changes), 0
-        async for rows in _snapshot_rows(folder, cipher, runs, part):
+        async for rows in _snapshot_rows(folder, cipher, runs, part, runs_ahead):
             end = bisect_right(changed_keys, rows[-1][0])
             changed = {key: changes[key][_AFTER] for key in changed_keys[merged_count:end]}
             merged_count = end
-            merged = sorted((dict(rows) | changed).items()) if changed else rows
-            for page in _pages(_items(merged)):
-                yield page
-        # These changed keys lie behind the snapshot's last row in this range.
-        for page in _pages(_items((key, changes[key][_AFTER]) for key in changed_keys[merged_count:])):
-            yield page
+            yield sorted((dict(rows) | changed).items()) if changed else rows
+        for page in _slices(changed_keys[merged_count:]):  # they lie behind the snapshot's last row in this range
+            yield [(key, changes[key][_AFTER]) for key in page]
+
+
+def _slices(keys: list[bytes]) -> Iterator[list[bytes]]:
+    return (keys[start : start + PAGE_ROWS] for start in range(0, len(keys), PAGE_ROWS))
 
 
 def state_at(time: int, known: ChangeRow | None, change: ChangeRow) -> ChangeRow:
@@ -165,14 +218,22 @@ def _pages(records: Iterable[_Record]) -> Iterator[list[_Record]]:
 
 
 async def _snapshot_rows(
-    folder: TableFolder, cipher: TableCipher | None, runs: Sequence[Run], keys: KeyRange
+    folder: TableFolder, cipher: TableCipher | None, runs: Sequence[Run], keys: KeyRange, runs_ahead: int
 ) -> AsyncIterator[list[ItemRow]]:
     """Yield the snapshot's rows within `keys`, in order and in lists that are never empty."""
+
+    async def fetch(run: Run) -> tuple[Run, Iterator[tuple[Block, bytes]]]:
+        return run, await folder.packed_blocks(run, _overlapping(await folder.index(run, cipher), keys))
+
     first, last = (bisect_left(runs, key, key=partial(last_key_of, cipher=cipher)) for key in (keys.low, keys.high))
-    for run in runs[first : last + 1]:
-        async for rows in folder.rows(run, _overlapping(await folder.index(run, cipher), keys), ITEMS, cipher):
-            if inside := [row for row in rows if keys.low <= row[0] < keys.high]:
-                yield inside
+    async for run, blocks in in_order([partial(fetch, run) for run in runs[first : last + 1]], runs_ahead):
+        for block, packed in blocks:
+            rows = unpack(run, block, packed, ITEMS, cipher)
+            if block.first_key < keys.low or block.last_key >= keys.high:
+                rows = [row for row in rows if keys.low <= row[0] < keys.high]
+            if rows:
+                yield rows
+            await asyncio.sleep(0)
 
 
 async def _folded_changes(

@@ -30,7 +30,7 @@ RUN_BYTES = 4 << 20
 """A run ends at about this size, before compression."""
 MERGED_RUNS = 16
 SNAPSHOT_AFTER_BYTES = 64 << 20
-SNAPSHOTS_PER_PERIOD: Final = 7
+SNAPSHOT_AFTER_PERIODS = 1.0
 
 
 class Run(msgspec.Struct, frozen=True, omit_defaults=True):
@@ -103,6 +103,23 @@ class Cursor(msgspec.Struct, frozen=True, omit_defaults=True):
     """A fork has not yet compared it with its own log."""
 
 
+class Count(msgspec.Struct, frozen=True, omit_defaults=True):
+    """The items that a snapshot and its changes give at `time`, as far as they were read back and found intact."""
+
+    snapshot: str
+    time: int
+    items: int
+    size: int
+    newest_run: str = ""
+    """The highest name among the runs of changes that it has used."""
+    since: int = 0
+    """If set, it began with the count of that time, and has read only the later changes."""
+    position: bytes = b""
+    """The row key at which an unfinished count goes on."""
+    is_sealed: bool = False
+    """Whether `position` is encrypted."""
+
+
 class TableManifest(msgspec.Struct, frozen=True, omit_defaults=True):
     """The root of a table's objects. Its changes are those of `older`, then of `runs`, each item's in order."""
 
@@ -138,6 +155,12 @@ class TableManifest(msgspec.Struct, frozen=True, omit_defaults=True):
     """None if nobody has watched the calendar for jumps, as up to release 0.4.0."""
     setback: int = 0
     """The id of the table's last setback by a forced recovery. The cursors are from after it."""
+    counted: Count | None = None
+    """The last complete read-back of a backup, on which the next one builds."""
+    counting: Count | None = None
+    """The progress of the read-back that is under way."""
+    scrubbed_from: str = ""
+    """The scrub that is under way has verified the runs from this name on."""
 
     @property
     def times(self) -> Timeline:
@@ -287,14 +310,15 @@ def _reach(periods: Sequence[Period]) -> Callable[[int], int]:
 def needs_snapshot(manifest: TableManifest, days: int) -> bool:
     """Return whether a new snapshot is due.
 
-    It bounds the changes that a restore reads, lets old ones expire, and replaces damaged objects.
+    It bounds the changes that a restore reads, and replaces damaged objects. After few changes, it is due only once in
+    a recovery period, so that they and the deleted items expire.
     """
     if not manifest.is_current:
         return bool(manifest.cursors)
     last = manifest.snapshots[-1]
     parts: list[Run | RunList] = [*manifest.older, *manifest.runs]
     later = [part for part in parts if part.last > last.first]
-    is_old = bool(days and later) and manifest.through - last.first > days * DAY_MS // SNAPSHOTS_PER_PERIOD
+    is_old = bool(days and later) and manifest.through - last.first > days * DAY_MS * SNAPSHOT_AFTER_PERIODS
     changed_bytes = sum(part.raw_size for part in later if part.first > last.last)
     is_damaged = last.first < manifest.damaged_at <= manifest.through
     return is_old or is_damaged or changed_bytes > max(last.raw_size, SNAPSHOT_AFTER_BYTES)
