@@ -7,10 +7,15 @@ from unittest.mock import patch
 import pytest
 
 from tests.simulation.archive.stories import DAY_S, advance, folder_of, problems, restored, run, watch
+from tests.simulation.harness.keys import cipher_of
 from tests.simulation.scenarios.histories import TABLE
 from trizone.autoadmin.archive import read_back, upkeep
 from trizone.cluster.archive import manifest as manifests
+from trizone.cluster.archive.folder import TableFolder
+from trizone.cluster.archive.history import items_of
 from trizone.cluster.archive.records import BACKUPS
+from trizone.cluster.key_range import ALL_KEYS
+from trizone.dynamo.keys import next_key
 
 pytestmark = pytest.mark.extended
 ITEMS = 400
@@ -47,6 +52,10 @@ def count_reads(copy, runs):
 
     copy.world.store.get = counted
     return reads
+
+
+async def unlock(keys):
+    return cipher_of(keys)
 
 
 async def snapshot_runs(copy):
@@ -170,7 +179,10 @@ def test_a_read_back_goes_on_after_failovers(encrypted):
             await asyncio.gather(copy.back_up(), fail_over_thrice(copy, reads, total))
         assert reads.total() < 1.4 * total
         assert positions
-        assert any(b"old-" in each for each in positions) != encrypted
+        ((_, source, _),) = copy.backups.values()
+        folder = TableFolder(copy.world.store, source.root, source.table, unlock)
+        keys = {next_key(item.key) async for page in items_of(folder, source, ALL_KEYS) for item in page}
+        assert positions.isdisjoint(keys) if encrypted else positions <= keys
         await check_restores(copy)
         assert (await folder_of(copy).manifest()).counting is None
 

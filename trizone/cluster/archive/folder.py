@@ -13,7 +13,7 @@ from __future__ import annotations
 
 import asyncio
 import re
-from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Iterator, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Sequence
 from typing import Final, NamedTuple, TypeVar
 
 import msgspec
@@ -244,14 +244,19 @@ class TableFolder:
         self, run: Run, blocks: list[Block], decoder: msgspec.msgpack.Decoder[T], cipher: TableCipher | None
     ) -> AsyncIterator[T]:
         """The rows of each of these consecutive blocks. Other tasks run between two blocks."""
-        for block, packed in await self.packed_blocks(run, blocks):
-            yield unpack(run, block, packed, decoder, cipher)
-            await asyncio.sleep(0)
+        async for rows in await self.fetch_rows(run, blocks, decoder, cipher):
+            yield rows
 
-    async def packed_blocks(self, run: Run, blocks: list[Block]) -> Iterator[tuple[Block, bytes]]:
-        """Read these consecutive blocks, and return each with its stored bytes, which are not verified yet."""
-        if not blocks:
-            return iter(())
-        start = blocks[0].start
-        data = await self.get(run.name, start, blocks[-1].end)
-        return ((block, data[block.start - start : block.end - start]) for block in blocks)
+    async def fetch_rows(
+        self, run: Run, blocks: list[Block], decoder: msgspec.msgpack.Decoder[T], cipher: TableCipher | None
+    ) -> AsyncIterator[T]:
+        """Read the blocks now, and return an iterator that decodes them as `rows` does."""
+        start = blocks[0].start if blocks else 0
+        data = await self.get(run.name, start, blocks[-1].end) if blocks else b""
+
+        async def decoded() -> AsyncIterator[T]:
+            for block in blocks:
+                yield unpack(run, block, data[block.start - start : block.end - start], decoder, cipher)
+                await asyncio.sleep(0)
+
+        return decoded()

@@ -12,7 +12,6 @@ Times are milliseconds since the epoch. A parameter `keys` is a range of row key
 
 from __future__ import annotations
 
-import asyncio
 from bisect import bisect_left, bisect_right
 from collections.abc import AsyncGenerator, AsyncIterator, Callable, Iterable, Iterator, Sequence
 from functools import partial
@@ -28,7 +27,6 @@ from trizone.cluster.archive.encoding import (
     ChangeRow,
     ItemRow,
     last_key_of,
-    unpack,
 )
 from trizone.cluster.archive.folder import NotArchivedError, TableFolder, in_order
 from trizone.cluster.archive.manifest import Contents, Run
@@ -222,18 +220,15 @@ async def _snapshot_rows(
 ) -> AsyncIterator[list[ItemRow]]:
     """Yield the snapshot's rows within `keys`, in order and in lists that are never empty."""
 
-    async def fetch(run: Run) -> tuple[Run, Iterator[tuple[Block, bytes]]]:
-        return run, await folder.packed_blocks(run, _overlapping(await folder.index(run, cipher), keys))
+    async def fetch(run: Run) -> AsyncIterator[list[ItemRow]]:
+        return await folder.fetch_rows(run, _overlapping(await folder.index(run, cipher), keys), ITEMS, cipher)
 
     first, last = (bisect_left(runs, key, key=partial(last_key_of, cipher=cipher)) for key in (keys.low, keys.high))
-    async for run, blocks in in_order([partial(fetch, run) for run in runs[first : last + 1]], runs_ahead):
-        for block, packed in blocks:
-            rows = unpack(run, block, packed, ITEMS, cipher)
-            if block.first_key < keys.low or block.last_key >= keys.high:
-                rows = [row for row in rows if keys.low <= row[0] < keys.high]
-            if rows:
-                yield rows
-            await asyncio.sleep(0)
+    async for blocks in in_order([partial(fetch, run) for run in runs[first : last + 1]], runs_ahead):
+        async for rows in blocks:
+            is_inside = rows and keys.low <= rows[0][0] and rows[-1][0] < keys.high
+            if inside := rows if is_inside else [row for row in rows if keys.low <= row[0] < keys.high]:
+                yield inside
 
 
 async def _folded_changes(
