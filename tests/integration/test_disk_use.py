@@ -68,12 +68,17 @@ def status(*arguments):
     return shown.stdout
 
 
+def disk_use(target):
+    processes = json.loads(status("--json", target))["processes"]
+    return sorted((each["disk_use"] for each in processes if "disk_use" in each), key=lambda each: each["node"])
+
+
 def settled(data, check, timeout=60):
     """Wait until each node's bytes add up to its folder's and pass `check`, which asserts. Return the first node's."""
     failures = []
 
     def attempt():
-        nodes = json.loads(status("--json", f"--data={data}"))["disk_use"]
+        nodes = disk_use(f"--data={data}")
         try:
             assert len(nodes) == 3
             for node in nodes:
@@ -218,7 +223,7 @@ def test_the_nodes_of_an_older_release_are_unknown(tmp_path):
     up = Up("--port=0", f"--data={data}", command=(*version_at("94c48c3d", tmp_path / "old"), "up"))
     try:
         for target in (f"--endpoint={up.endpoint()}", f"--data={data}"):
-            nodes = json.loads(status("--json", target))["disk_use"]
+            nodes = disk_use(target)
             assert [(each["used_bytes"], each["tables"]) for each in nodes] == [(None, None)] * 3
             assert status("--details", target).count("unknown") == 6
     finally:

@@ -66,7 +66,6 @@ _OPTIONAL_JSON_FIELDS = (
     "moves",
     "no_prefetch",
     "failing_requests",
-    "disk_use",
 )
 """The fields of `Status` that the JSON output omits when they are empty."""
 
@@ -81,6 +80,8 @@ def show(status: Status, *, as_json: bool, details: bool = False, names_options:
         for name in _OPTIONAL_JSON_FIELDS:
             if value := getattr(status, name):
                 content[name] = value
+        if status.disk_use:
+            content["processes"] = _with_disk_use(status)
         print_json(content)
         return
     fork = f", fork {printable(status.fork)}" if status.fork else ""
@@ -118,6 +119,12 @@ def show(status: Status, *, as_json: bool, details: bool = False, names_options:
         own = [f"  {each.line}" for each in findings if each.subject == subject and _is_in_section(each, sections)]
         if own or is_always_shown:
             print("", *map(printable, (*heading, *own)), sep="\n")
+
+
+def _with_disk_use(status: Status) -> list[dict[str, object]]:
+    """Return the processes for the JSON output, in which each storage node has its `disk_use`."""
+    uses = {each.node: {"disk_use": each} for each in status.disk_use}
+    return [msgspec.to_builtins(each) | uses.get(each.name, {}) for each in status.processes]
 
 
 def _show_disk_use(nodes: Sequence[NodeDiskUse]) -> None:
