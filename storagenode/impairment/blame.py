@@ -73,8 +73,9 @@ class Blame:
 
     def _refusal(self, subject: str, nodes: Iterable[int], remedy: str) -> Refusal:
         topology = self._topology()
-        names = sorted(place.name if (place := topology.node(node)) else str(node) for node in nodes)
-        detail = f"{SHORT_OF_SPACE}. {subject} the disks of {' and '.join(names)}. {remedy}."
+        *others, last = sorted(place.name if (place := topology.node(node)) else str(node) for node in nodes)
+        names = f"{', '.join(others)} and {last}" if others else last
+        detail = f"{SHORT_OF_SPACE}. {subject} the disks of {names}. {remedy}."
         return Refusal(reason=Refusal.DISK_FULL, detail=detail)
 
     def _stopping_nodes(self, hosted: HostedReplica, schema: Table) -> list[int]:
@@ -110,5 +111,6 @@ def _remedy(table: Table) -> str:
     delete = "Delete items in this region" if table.replicas and not table.journal else "Delete items or the table"
     if table.streams:
         stream = f"free its stream with trizone table discard-stream {table.name}"
+        stream += "" if any(each.disabled for each in table.streams) else " --enabled"
         return f"{delete}, {stream}, {_ADD_SPACE}"
     return f"{delete}, {_ADD_SPACE}"

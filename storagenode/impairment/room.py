@@ -136,6 +136,9 @@ class RecoveryRoom:
         if blamed == (before := parts.peers.blamed.own):
             return
         parts.peers.blamed.tell(blamed)
+        for id_ in sorted(before - blamed):
+            table = topology.table(id_)
+            _log.warning("table %s no longer fills the disk of %s", table.name if table else id_, parts.settings.data)
         for id_ in sorted(blamed - before):
             table = topology.table(id_)
             _log.warning("table %s fills the disk of %s", table.name if table else id_, parts.settings.data)

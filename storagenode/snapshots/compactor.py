@@ -2,7 +2,8 @@
 
 A store that is being written is compacted once it is mostly empty. One that *rests*, which means that it has had no
 writes for a while, is also compacted if it is *sparse*: much larger than a compact file would be. Random inserts leave
-pages half full, and deletes log too little to cause a snapshot. The loop in `keeper.py` calls `Compactor.compact`.
+pages half full, and deletes log too little to cause a snapshot. On a disk that is short of space, any half-empty store
+is compacted at once, since that may end the refusal of all tables' writes. The loop in `keeper.py` calls `Compactor.compact`.
 
 A small store's snapshot tells its compact size. A large one has none, so a sample of its leaves is read
 (`storage/compact_size.py`). If writes keep undoing its compactions, it must rest ever longer for the next one.
@@ -102,6 +103,8 @@ class _Known:
     item_bytes: int = 0
     """The size of its items when that snapshot was first seen."""
     retry_at: float = 0.0
+    tried_live: int = 0
+    """The bytes of its rows at the last attempt on a disk that was short of space."""
     backoff: Backoff = field(default_factory=partial(Backoff, RETRY_INTERVAL_S, RETRY_INTERVAL_MAX_S))
     large: _Large | None = None
 
@@ -127,7 +130,9 @@ class Compactor:
         for hosted in filter(_may_compact, self._replicas):
             if (known := self._known.get(hosted.partition_id)) is None:
                 known = self._known[hosted.partition_id] = _Known()
-            if hosted.store.is_known_large and hosted.store.space().file > SPARSE_BYTES:
+            if self._space.short and _is_half_empty(hosted):
+                await self._free_space(hosted, known)
+            elif hosted.store.is_known_large and hosted.store.space().file > SPARSE_BYTES:
                 if await self._tend_large(hosted, known) and until():
                     return
             elif not self._can_shrink(hosted, known):
@@ -147,6 +152,13 @@ class Compactor:
         await self._copier.take(hosted, partial(self._is_sparse, hosted, known))
         if _may_compact(hosted) and self._can_shrink(hosted, known):
             known.retry_at = self._clock.boottime() + known.backoff.next()
+
+    async def _free_space(self, hosted: HostedReplica, known: _Known) -> None:
+        """Compact a store on a disk that is short of space. Try again after a pause, or once its rows have halved."""
+        live, now = hosted.store.space().live, self._clock.boottime()
+        if known.retry_at <= now or 2 * live < known.tried_live:
+            await self._copier.take(hosted, lambda _: True)
+            known.retry_at, known.tried_live = now + RETRY_INTERVAL_S, live
 
     async def _tend_large(self, hosted: HostedReplica, known: _Known) -> bool:
         """Sample and compact a large store, as far as either is due. Return whether that may have taken time."""
@@ -202,6 +214,11 @@ class Compactor:
 
 def _exceeds(file_bytes: int, compact_bytes: float) -> bool:
     return file_bytes > max(SPARSE_FACTOR * compact_bytes, compact_bytes + SPARSE_BYTES)
+
+
+def _is_half_empty(hosted: HostedReplica) -> bool:
+    file, live = hosted.store.space()
+    return file - live > max(live, SPARSE_BYTES)
 
 
 def _sizes_of(hosted: HostedReplica) -> _Sizes:

@@ -131,12 +131,12 @@ class GrowthJudge:
             self._grown_beside = 0
         if budget.slack < 0 and grown:
             for table in grown.keys() - self.ceilings.keys():
-                self._grown_beside += grown[table]
                 stint = self._stints.setdefault(table, _Stint(since))
                 stint.grown, stint.steps = stint.grown + grown[table], stint.steps + 1
             for table in {each.table for each in stores if each.is_shared} & self._stints.keys():
                 self._stints[table].beside.update({other: size for other, size in grown.items() if other != table})
             self._judge(sizes, budget, now)
+            self._grown_beside += sum(size for table, size in grown.items() if table not in self.ceilings)
         stays = self.blamed & unsettled
         self.blamed = frozenset(
             table for table, ceiling in self.ceilings.items() if sizes[table] >= ceiling.size or table in stays

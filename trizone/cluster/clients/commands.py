@@ -136,8 +136,8 @@ class DiscardStreams(AdminCommand[list[str]], frozen=True):
         def without_streams(old: Table) -> Table:
             labels[:] = [each.label for each in old.streams if each.disabled or self.renewed_at]
             if not labels:
-                hint = " Disable its stream first, or add --enabled." if old.stream else ""
-                raise validation(f"Table {self.table} has no disabled stream.{hint}")
+                lacks = "disabled stream. Disable its stream first, or add --enabled" if old.stream else "stream"
+                raise validation(f"Table {self.table} has no {lacks}.")
             kept = old.stream
             if kept is not None and self.renewed_at:
                 enabled = max(self.renewed_at, kept.enabled + 1)  # no two streams have one label

@@ -11,7 +11,10 @@ from trizone.dynamo.table import Table
 
 NAMED_MAX: Final = 10
 NODE_REMEDY: Final = "Enlarge its disk, delete data, or add a node to its zone."
-TABLE_REMEDY: Final = "Delete its items or its backlog, enlarge the disks, or add nodes."
+TABLE_REMEDY: Final = (
+    "trizone status --details shows where its bytes are. Delete its items, free its stream with "
+    "trizone table discard-stream, enlarge the disks, or add nodes."
+)
 
 
 @dataclass(frozen=True)
@@ -45,7 +48,10 @@ def describe_nodes(nodes: Sequence[CrowdedNode]) -> Iterator[tuple[str, str]]:
     for each in nodes[:NAMED_MAX]:
         need = f"{-(-each.needed_bytes // 2**20):,} MiB to compact, repair or split its largest store"
         if each.is_enforced:
-            yield each.node, f"{each.node} is running out of room to recover: it needs {need}."
+            yield (
+                each.node,
+                f"{each.node} is running out of room to recover: beyond its reserve and its log, it needs {need}.",
+            )
         else:
             yield each.node, f"{each.node} lacks the {need}. It refuses no table for that until it has once had them."
 

@@ -97,7 +97,7 @@ def test_commands_work_in_every_way(way, cluster, trizone, monkeypatch, tmp_path
     ):
         assert expected in trizone(*command.split(), *options)
     for command, expected in (
-        (f"table discard-stream {table}", "has no disabled stream"),
+        (f"table discard-stream {table}", "has no stream"),
         ("table throttle missing on", "There is no table 'missing'.\n"),
         ("partition split missing", "There is no table or global index missing.\n"),
         (f"partition split {table} --at a --at b --at c", "The key must consist of p"),
