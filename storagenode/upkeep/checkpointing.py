@@ -152,7 +152,9 @@ class Checkpointing:
         is_wanted = checkpoints.is_wanted or not checkpoints.base_position
         flags = checkpoints.delays_resize, hosted.store.is_large, checkpoints.is_relied_on, is_wanted
         store = Unsaved(live, pinned, checkpoints.is_pinning, age_s, idle_s, *flags)
-        action = self._schedule.decide(store, short_of_space=self._parts.space.short)
+        # Deletes must not grow the file of a table that fills the disk, by the pages that a checkpoint pins.
+        is_short = self._parts.space.short or hosted.table_id in self._parts.peers.blamed.own
+        action = self._schedule.decide(store, short_of_space=is_short)
         if action is CheckpointStep.TAKE and checkpoints.may_begin:
             self._queue(hosted, pinned / self._schedule.budget_bytes(live) + (checkpoints.is_relied_on and is_wanted))
         if checkpoints.has_loaded:
