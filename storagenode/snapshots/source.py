@@ -68,6 +68,8 @@ class _Sending:
     manifest: bytes
     asked_at: float
     read_errors: int = 0
+    begun_by: frozenset[int] = frozenset()
+    """The nodes that have asked for its first chunk."""
 
 
 class SnapshotSource:
@@ -251,11 +253,16 @@ class SnapshotSource:
             return None
         sending = _Sending(reader, encode_manifest(newest.manifest), self._time.now())
         if (before := self._sending.get(hosted.partition_id)) is not None and before.manifest == sending.manifest:
-            sending.read_errors = before.read_errors
+            sending.read_errors, sending.begun_by = before.read_errors, before.begun_by
+        # A peer that begins again and again, as on a full disk, must not fill the log.
+        is_stuck = sending.begun_by == {node} and self._trimmer.is_urgent()
+        sending.begun_by |= {node}
         pins = hosted.partition_id in self._trimmer.sending or not has_logged(hosted, node, newest.position)
         self._close_reader(hosted.partition_id)
         self._sending[hosted.partition_id] = sending
-        if pins:
+        if is_stuck:
+            self._trimmer.unpin(hosted.partition_id)
+        elif pins:
             self._trimmer.pin(hosted.partition_id, newest.position, node)
         return sending
 
