@@ -3,7 +3,8 @@
 A store that is being written is compacted once it is mostly empty. One that *rests*, which means that it has had no
 writes for a while, is also compacted if it is *sparse*: much larger than a compact file would be. Random inserts leave
 pages half full, and deletes log too little to cause a snapshot. On a disk that is short of space, any half-empty store
-is compacted at once, since that may end the refusal of all tables' writes. The loop in `keeper.py` calls `Compactor.compact`.
+is compacted at once, since that may end the refusal of all tables' writes.
+The loop in `keeper.py` calls `Compactor.compact`.
 
 A small store's snapshot tells its compact size. A large one has none, so a sample of its leaves is read
 (`storage/compact_size.py`). If writes keep undoing its compactions, it must rest ever longer for the next one.

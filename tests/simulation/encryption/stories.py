@@ -95,7 +95,9 @@ async def disabled_over_restarts(made):
     for reply in (await get(made, names[0]), await put(made, "refused")):
         assert (reply.error, REFUSED in reply.body["message"]) == ("ValidationException", True)
     assert asyncio.get_running_loop().time() - began < 0.1
-    await made.write(PAST_THE_LOG)
+    for _ in range(10):  # checkpoints come a few times a second, so this small log must last for a second
+        await made.write(PAST_THE_LOG // 10)
+        await asyncio.sleep(0.2)
     assert not cluster.server_errors
     assert all(member.node.log.oldest_segment > 1 for member in cluster.nodes)
     await restart(cluster.nodes, power_lost=True)  # now only snapshots have them

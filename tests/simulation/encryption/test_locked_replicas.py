@@ -199,7 +199,7 @@ def test_a_lost_deferred_entry_that_a_snapshot_lacks_too_is_repaired_from_a_peer
 
 @pytest.mark.slow
 @pytest.mark.parametrize("remedy", ["enable the key", "delete the table"])
-def test_the_remedies_free_a_log_that_children_without_a_state_pin(remedy):
+def test_children_without_a_state_do_not_pin_the_log_and_the_remedies_work(remedy):
     async def unsecured(*_):
         return False
 
@@ -220,9 +220,8 @@ def test_the_remedies_free_a_log_that_children_without_a_state_pin(remedy):
             member.start()
         await asyncio.sleep(5.0)
         for _ in range(PAST_THE_LOG):
-            if not await made.put(40):
-                break
-        assert not await made.put(40)
+            assert await made.put(40)
+            await asyncio.sleep(0.01)
         if remedy == "enable the key":
             cluster.keys.disabled.clear()
         else:

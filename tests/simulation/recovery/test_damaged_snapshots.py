@@ -31,8 +31,15 @@ def take(member):
 
 async def take_flawed(member, flaw):
     """Take a snapshot that is damaged before its checksums are computed."""
-    write = SnapshotWriter.write
-    with patch.object(SnapshotWriter, "write", lambda writer, data: write(writer, FLAWS[flaw](data))):
+    write, intact = SnapshotWriter.write, set(member.disk.files())
+
+    def write_flawed(writer, data):
+        for path in set(member.disk.files()) - intact:
+            if "/snapshots/" in path:
+                member.disk.note_damage(path)
+        return write(writer, FLAWS[flaw](data))
+
+    with patch.object(SnapshotWriter, "write", write_flawed):
         assert await take(member)
 
 

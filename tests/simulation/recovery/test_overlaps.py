@@ -166,4 +166,5 @@ def test_both_end_with_equal_replicas_and_no_leftovers(monkeypatch, case):
             await world.check_items()
         world.check()
 
-    run(5, story, snapshot_log_bytes=64 << 20, roll_call_seconds=1.0)
+    sizes = {"large_store_bytes": 1} if (first, step) == ("peer", "creating") else {}  # only those come as a file
+    run(5, story, snapshot_log_bytes=64 << 20, roll_call_seconds=1.0, **sizes)

@@ -91,6 +91,7 @@ def run_case(seed, damage=None):
         holder, victim = [world.node(name(world)) for name in (leader, follower)][:: -1 if victim_leads else 1]
         (third,) = (node for node in cluster.nodes if node not in (holder, victim))
         hosted = replica(world, victim.name)
+        hosted.applying.flush()
         (path,) = victim.folder.glob("partitions/*/data.mdb")
         older, rows = Pages(path.read_bytes()), dict(hosted.store.scan(b"", b""))
         if third_lags:
@@ -101,6 +102,7 @@ def run_case(seed, damage=None):
         newest = newest_row(hosted, rows)
         if is_stopped or damage.startswith("file"):
             await victim.crash()
+        victim.store_disk.note_damage(path)
         put_back(path, damaged_at(newest, Pages(path.read_bytes()), older, damage, random))
         if victim.down:
             victim.start()

@@ -144,7 +144,7 @@ def test_the_backlog_is_bounded_and_its_loss_is_shown(kinesis, caplog, bound):
         kinesis.is_down = True
         for _ in range(2):
             await table.write(ITEMS)
-        with patch.object(DiskSpace, "is_low", bound == "space"):
+        with patch.object(DiskSpace, "_cause", lambda *_: "it is full" if bound == "space" else ""):
             await asyncio.sleep(135 if bound == "space" else 45)
         if bound == "never read":
             assert "kinesis_endpoint" in await description(table)

@@ -30,6 +30,7 @@ def test_an_idle_table_keeps_no_log_beyond_its_age_and_the_nodes_come_to_rest():
         await made.client.call("PutItem", {"TableName": "idle", "Item": item})
         await made.write(150, keys=150)
         await made.client.call("DeleteTable", {"TableName": TABLE})
+        taken = sum(node.snapshots.copier.taken for node in nodes(made))
         await asyncio.sleep(25)
         assert [node.log.oldest_segment for node in nodes(made)] == [1, 1, 1]
         await asyncio.sleep(20)
@@ -38,7 +39,7 @@ def test_an_idle_table_keeps_no_log_beyond_its_age_and_the_nodes_come_to_rest():
         flushes = [node.flusher.flushes for node in nodes(made)]
         await asyncio.sleep(AT_REST_S)
         assert [node.flusher.flushes for node in nodes(made)] == flushes
-        assert [node.snapshots.copier.taken for node in nodes(made)] == [2, 2, 2]  # the ledger is idle too
+        assert sum(node.snapshots.copier.taken for node in nodes(made)) == taken + 3 * 2  # the ledger is idle too
         for member in made.cluster.nodes:
             await member.crash()
             member.lose_power()

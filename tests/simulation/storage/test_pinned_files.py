@@ -253,7 +253,9 @@ def test_a_sender_without_room_for_a_new_snapshot_falls_back_to_the_one_that_it_
             await rebuild.finish()
         assert rebuild.offers == ["file", "snapshot"]
 
-    run_rebuild(story, disk_reserve_bytes=64 << 10, **SLOW)
+    enabled = Topology.enabled  # only before the upgrade is finished does a large store keep its snapshot
+    with patch.object(Topology, "enabled", lambda self, each: each < Feature.CHECKPOINT_BASES and enabled(self, each)):
+        run_rebuild(story, disk_reserve_bytes=64 << 10, **SLOW)
 
 
 @pytest.mark.rotating
@@ -365,13 +367,14 @@ def test_damage_in_the_senders_file_is_repaired_and_does_not_spread(damage):
         await world.rest()
         path = rebuild.file_of(rebuild.source)
         world.node(rebuild.source).stores_are_damaged = True
+        world.node(rebuild.source).store_disk.note_damage(path)
         put_back(path, damaged_store(Pages(path.read_bytes()), damage))
         await rebuild.begin()
         await rebuild.finish()
         assert rebuild.node(rebuild.source).upkeep.repairs.repaired == 1
         assert installed(world, rebuild.target) == 1
         assert not rebuild.node(rebuild.target).upkeep.repairs.repaired
-        assert len(rebuild.offers) <= 2
+        assert len(rebuild.offers) <= 3  # the damaged file, the sender's own repair, and the intact file
 
     run_rebuild(story, expected_errors=REPAIR)
 

@@ -286,6 +286,12 @@ class SimulatedDisk:
         inode.data[offset] ^= 1 << bit
         if offset < len(inode.durable):
             inode.durable[offset] ^= 1 << bit
+        self.note_damage(path)
+
+    def note_damage(self, path: str) -> None:
+        """Record that a test has damaged this file."""
+        inode = self._names[_normal(path)]
+        assert inode is not None
         inode.is_damaged = True
         self.changed(path)
 
