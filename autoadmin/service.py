@@ -56,6 +56,7 @@ from trizone.autoadmin.plans.view import SILENT_SECONDS
 from trizone.autoadmin.recovery import steps as recovery_steps
 from trizone.autoadmin.splits.service import SplitControl
 from trizone.autoadmin.table_keys import TableKeyControl
+from trizone.autoadmin.work_watch import WorkWatch, running_jobs
 from trizone.cluster.catalog.recoveries import running_recovery
 from trizone.cluster.catalog.splits import SPLIT_METHOD
 from trizone.cluster.catalog.topology import Topology
@@ -152,6 +153,8 @@ class AutoAdmin:
         ]
         self.splits = SplitControl(self._control, self._records, self.admission, settings, clock)
         self._periodic += [*capacity_tasks(self.admission, settings, clock), *self.splits.tasks, *self.archive.tasks]
+        self._work = WorkWatch()
+        self._periodic.append(self._watch_work)
         self._events = EventLog()
         self._audit = OperatorAudit(lambda: self.topology, clock)
         self._periodic += [self._tables.drop_remains, lambda _: self._record_events(clock.wall())]
@@ -295,6 +298,9 @@ class AutoAdmin:
         topology = self.topology
         return bool(running_recovery(topology)) or self._control.view.has_sole_voter()
 
+    def _watch_work(self, catalog: Catalog) -> None:
+        self._work.observe(running_jobs(catalog.topology), self._control.now())
+
     def _record_events(self, wall: float) -> None:
         names = {id_: node.name for id_, node in self.topology.nodes.items()}
         self._events.observe(names, self.topology.partitions, self._control.view, self._control.now(), wall)
@@ -322,6 +328,7 @@ class AutoAdmin:
         if not self._control.serving:
             self._adoption.forget()
             self._events.forget_view()
+            self._work = WorkWatch()
             for stream in list(self._streams):
                 stream.close()
 
@@ -450,6 +457,7 @@ class AutoAdmin:
             pid=os.getpid(),
             member=self._levels.with_progress(self.member),
             archive=self.archive.status(),
+            work=self._work.to_wire(self._control.now()),
             loads=self.splits.loads(),
             key_problem=self.keys.problem,
             node_failures=self.node_attester.failures,

@@ -2,7 +2,7 @@
 
 A restore request only records the job (`restores.py`); a router's job runner then calls `run_restore`, and
 `drop_partial_table` if the job fails. The job's checkpoint is the row key from which items remain to be written, so a
-later run, on any router, resumes there. Progress is reported in thousandths of the key space.
+later run, on any router, resumes there. Progress is the share of the items that are written.
 """
 
 from __future__ import annotations
@@ -16,6 +16,7 @@ from trizone.api.bulk_put import BulkWrite
 from trizone.cluster.archive.encoding import ArchiveDamagedError
 from trizone.cluster.archive.folder import TableFolder
 from trizone.cluster.archive.history import items_of
+from trizone.cluster.archive.manifest import Contents
 from trizone.cluster.archive.records import RESTORE, ArchivedPeriod, Restore
 from trizone.cluster.catalog.topology import Partition
 from trizone.cluster.features import Feature
@@ -32,7 +33,7 @@ from trizone.dynamo.table import Table
 from trizone.router.backups.sources import folder_of
 from trizone.router.jobs.bulk_writes import write_all
 from trizone.router.jobs.new_table import IndexPace, begin_round, create_table, finish_load, loads_blocks, open_table
-from trizone.router.jobs.run import JobContext, JobFailedError, JobRun
+from trizone.router.jobs.run import WHOLE, JobContext, JobFailedError, JobRun
 from trizone.router.jobs.table_scan import fraction_at
 
 RESTORE_MIN_S = 1.0
@@ -56,7 +57,7 @@ async def run_restore(run: JobRun) -> None:
         earliest_end = context.clock.boottime() + RESTORE_MIN_S
         await _fill(run, table, restore.archived)
         await asyncio.sleep(earliest_end - context.clock.boottime())
-        run.advance(1000, 1000, ALL_KEYS.high)
+        run.advance(WHOLE, WHOLE, ALL_KEYS.high)
         await run.save()
     settings = values_in(restore.definition, Scope.AFTER_LOADING)
     if restore.insights:
@@ -68,15 +69,18 @@ async def _fill(run: JobRun, table: Table, source: ArchivedPeriod) -> None:
     """Write the archived items, and verify their number. Raises JobFailedError if the archive is damaged."""
     folder = folder_of(run.context, source)
     try:
-        archived_count = (await folder.contents(source)).items
-        written = await _write_items(run, table, folder, source)
+        contents = await folder.contents(source)
+        archived_count = contents.items
+        written = await _write_items(run, table, folder, source, contents)
     except CorruptItem as error:
         raise JobFailedError(ArchiveDamagedError.code, f"An archived item is damaged: {error}") from None
     size = await _check_count(run.context, table, written if archived_count is None else archived_count)
     await finish_load(run, size)
 
 
-async def _write_items(run: JobRun, table: Table, folder: TableFolder, source: ArchivedPeriod) -> int | None:
+async def _write_items(
+    run: JobRun, table: Table, folder: TableFolder, source: ArchivedPeriod, contents: Contents
+) -> int | None:
     """Write the items from the checkpoint on, and advance the checkpoint as they are stored.
 
     Return how many items all runs of the job have written, or None if a router of release 288832b, which does not count
@@ -85,13 +89,17 @@ async def _write_items(run: JobRun, table: Table, folder: TableFolder, source: A
     restore, keys = run.job.details(Restore), KeyRange(run.checkpoint or ALL_KEYS.low, ALL_KEYS.high)
     counted_up_to, written = restore.written
     is_counted = counted_up_to == run.checkpoint
+    fewest, most = _item_bounds(contents)
 
     def advance(last_key: bytes, count: int) -> None:
         nonlocal written
         checkpoint, written = next_key(last_key), written + count
         if is_counted:
             run.job = run.job.with_details(replace(restore, written=(checkpoint, written)))
-        run.advance(round(1000 * fraction_at(last_key)), 1000, checkpoint)
+        fraction = fraction_at(last_key)
+        if is_counted and most:  # the place in the key space is a poor measure for a table with few partition keys
+            fraction = max(written / most, min(fraction, written / max(1, fewest)))
+        run.advance(min(round(WHOLE * fraction), WHOLE), WHOLE, checkpoint)
 
     async with aclosing(items_of(folder, source, keys)) as pages:
         if loads_blocks(run):
@@ -105,6 +113,16 @@ async def _write_items(run: JobRun, table: Table, folder: TableFolder, source: A
                     raise next(iter(rejected.values()))
                 advance(page[-1].key, len(page))
     return written if is_counted else None
+
+
+def _item_bounds(contents: Contents) -> tuple[int, int]:
+    """Return the fewest and the most items that the contents can have; zeros if the runs have no counts."""
+    if contents.items is not None:
+        return contents.items, contents.items
+    if not all(run.rows for run in contents.runs):
+        return 0, 0
+    items, changes = (sum(run.rows for run in runs) for runs in (contents.snapshot, contents.changes))
+    return items - changes, items + changes
 
 
 async def _check_count(context: JobContext, table: Table, expected: int | None) -> int:

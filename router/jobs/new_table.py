@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import AsyncIterator, Sequence
+from functools import partial
 from typing import Final
 
 from msgspec.structs import replace
@@ -104,10 +105,16 @@ async def finish_load(run: JobRun, size: int) -> None:
         return
     await _await_indexes(run)
     if size >= store_checks.CHECKED_BYTES_MIN and loads_blocks(run):
-        indexes = [index.table for index in context.table(run.job.table).derived_indexes]
-        for table_id in (run.job.table, *indexes):
-            await store_checks.verify_stores(context.transport, lambda: context.catalog.topology, table_id)
+        indexes = {each.table: f"the index {each.name}" for each in context.table(run.job.table).derived_indexes}
+        for table_id, name in {run.job.table: "the table", **indexes}.items():
+            note = partial(_note_checks, run, name)
+            await store_checks.verify_stores(context.transport, lambda: context.catalog.topology, table_id, note)
+        run.job = replace(run.job, note="")
     context.table(run.job.table)  # raises if it was deleted meanwhile
+
+
+def _note_checks(run: JobRun, name: str, done: int, total: int) -> None:
+    run.job = replace(run.job, note=f"verifying {name}: {done} of {total} replicas")
 
 
 async def _await_indexes(run: JobRun) -> None:

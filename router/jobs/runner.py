@@ -157,7 +157,7 @@ async def _with_heartbeats(run: JobRun, work: Callable[[JobRun], Awaitable[None]
 
 async def _with_retries(run: JobRun, work: Callable[[JobRun], Awaitable[None]]) -> None:
     """Call `work` again after errors that may pass. Raises JobFailedError and ClaimLostError."""
-    clock, parts, since = run.context.clock, None, 0.0
+    clock, checkpoint, since = run.context.clock, None, 0.0
     while True:
         try:
             return await work(run)
@@ -172,9 +172,9 @@ async def _with_retries(run: JobRun, work: Callable[[JobRun], Awaitable[None]]) 
         except Exception as error:
             _log.exception("job %s failed", run.id)
             raise JobFailedError("InternalServerError", "The router's log has the cause") from error
-        # `parts` is the job's progress. An outage is timed from the first failure after the last progress.
-        if run.job.parts != parts:
-            parts, since = run.job.parts, clock.boottime()
+        # An outage is timed from the first failure after the last checkpoint.
+        if run.checkpoint != checkpoint:
+            checkpoint, since = run.checkpoint, clock.boottime()
         outage_s = clock.boottime() - since
         if not transient or outage_s > OUTAGE_MAX_S:
             raise failure

@@ -1,7 +1,7 @@
 """The job behind ExportTableToPointInTime.
 
 A router's job runner calls `run_export`, and again after an interruption. The job's checkpoint is the writer's
-`ExportState` as JSON, and its progress is reported in thousandths.
+`ExportState` as JSON, and its progress is a share of `WHOLE`.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ from trizone.cluster.wire import storage_pb2
 from trizone.formats.export_writer import ExportState, ExportWriter, RecordSource
 from trizone.formats.manifests import Export
 from trizone.router.backups.sources import ArchivedRecords
-from trizone.router.jobs.run import JobRun
+from trizone.router.jobs.run import WHOLE, JobRun
 from trizone.router.jobs.table_scan import TableScan
 from trizone.router.transfers.buckets import output_bucket
 from trizone.router.transfers.transfer import Transfer, TransferCounts
@@ -31,7 +31,7 @@ async def run_export(run: JobRun) -> None:
             msgspec.structs.replace(transfer, counts=TransferCounts(state.items, size=state.size))
         )
         encoded = msgspec.json.encode(msgspec.structs.replace(checkpoint, is_verified=True))
-        run.advance(round(state.fraction * 1000), 1000, encoded)
+        run.advance(round(state.fraction * WHOLE), WHOLE, encoded)
         await run.save()
 
     bucket = output_bucket(context.storage, transfer.request)

@@ -32,6 +32,7 @@ from trizone.dynamo.errors import ApiError, unavailable
 from trizone.dynamo.indexes import projection_of
 from trizone.dynamo.table import Table
 from trizone.dynamo.values import load
+from trizone.formats.bookmarks import Bookmark
 from trizone.formats.reader import missing_library
 from trizone.formats.rows import FileRow, ReadOptions
 from trizone.formats.streams import COMPRESSED_SUFFIXES
@@ -50,6 +51,8 @@ STEP_ROWS, STEP_BYTES = 96, 96 << 10
 FIRST_ROUND_S = 0.2
 """Later rounds read for as long as all before them, if the sorter allows. So an interruption loses about half of
 the work at most, and a round's rows are dense among those that the stores have."""
+ROUNDS_MIN, ROUND_BYTES_MIN = 64, 32 << 20
+"""A round also ends after this share of the files, if it has so many bytes. That bounds the loss in a large import."""
 MESSAGE_LENGTH_MAX: Final = 1_000
 
 
@@ -62,6 +65,8 @@ class LoadPosition(msgspec.Struct, frozen=True, omit_defaults=True):
     finished: bool = False
     before: TransferCounts | None = None
     """The counts before the object `key`. Releases up to 0.5.0 did not store them."""
+    bookmark: Bookmark | None = None
+    """Where parsing resumes in that object. Without one, its first `rows` are parsed again and dropped."""
 
 
 class BadRow(NamedTuple):
@@ -191,7 +196,7 @@ class FileLoad:
                 async for sorter, progress in rounds:
                     loader = await begin_round(self.run)
                     steps.begin()
-                    await loader.load(pace.pages(sorter.pages(steps)), steps)
+                    await loader.load(pace.pages(sorter.pages(steps)), steps, self._round_reporter(progress.counts))
                     self._advance(*progress)
                     await sorter.discard()
                     sorters.remove(sorter)
@@ -201,21 +206,35 @@ class FileLoad:
             for sorter in sorters:
                 sorter.close()
 
+    def _round_reporter(self, after: TransferCounts) -> Callable[[bytes, int], None]:
+        """Return a function that reports a round's stored blocks as progress. The checkpoint moves only at its end."""
+        before, stored = self.run.job.details(Transfer).counts, 0
+
+        def report(_last_key: bytes, count: int) -> None:
+            nonlocal stored
+            stored += count
+            gained = (after.read - before.read) * stored // max(stored, after.items - before.items)
+            self.run.advance(before.read + gained, after.total or 0, self.run.checkpoint)
+
+        return report
+
     async def _rounds(self, progress: _LoadProgress, sorters: list[Sorter]) -> AsyncIterator[_Round]:
         """Read, check and sort the rows after the checkpoint. Each new sorter is added to `sorters`."""
         context, steps = self.run.context, JobSteps(self.run.context.share)
         sorter, began = None, context.clock.boottime()
         ends_at = began + FIRST_ROUND_S
+        share, read_before = (progress.counts.total or 0) // ROUNDS_MIN, progress.counts.read
         async for batch, position, read in self._batches(progress.position, steps):
             if sorter is None:
                 sorter = Sorter(context.scratch, encrypted=batch.table.encryption is not None)
                 sorters.append(sorter)
             await sorter.add([(write.key, write.size, write.item) for write in batch.writes], steps)
             progress = await self._count(batch, {}, progress, position, read)
-            if position.finished or sorter.is_full or context.clock.boottime() >= ends_at:
+            has_share = read - read_before >= share and sorter.size >= ROUND_BYTES_MIN
+            if position.finished or sorter.is_full or has_share or context.clock.boottime() >= ends_at:
                 yield _Round(sorter, progress)
                 # The next round may take as long as all rounds so far.
-                sorter, ends_at = None, 2 * context.clock.boottime() - began
+                sorter, ends_at, read_before = None, 2 * context.clock.boottime() - began, read
                 steps.begin()
 
     async def _load_writes(self, progress: _LoadProgress) -> None:
@@ -273,15 +292,16 @@ class FileLoad:
         for info in (each for each in self.objects if each.key >= start.key):
             source = ObjectRows(self.store, info, steps)
             first_id = int.from_bytes(blake2b(msgspec.json.encode([arn, info]), digest_size=8).digest())
-            skip = start.rows if info.key == start.key else 0
-            async for index, row in source.rows(self.options, skip):
+            passed = start if info.key == start.key else LoadPosition()
+            async for index, row in source.rows(self.options, passed.rows, passed.bookmark):
                 step_bytes -= batch.add(info.key, index, row, first_id) or STEP_BYTES  # a bad row may be large
                 step_rows -= 1
                 if step_rows <= 0 or step_bytes <= 0:
                     await steps.rest()
                     step_rows, step_bytes = steps.share.step_size(STEP_ROWS), steps.share.step_size(STEP_BYTES)
                 if batch.rows >= BATCH_ROWS or batch.length >= BATCH_BYTES:
-                    yield batch, LoadPosition(info.key, info.etag, index + 1), read + source.consumed
+                    end = LoadPosition(info.key, info.etag, index + 1, bookmark=source.bookmark)
+                    yield batch, end, read + source.consumed
                     batch = _Batch(table)
                     steps.begin()
             read += info.size

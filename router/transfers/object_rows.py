@@ -10,12 +10,12 @@ from __future__ import annotations
 
 import io
 from collections import deque
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Iterable
 from typing import IO, Any, Final, cast
 
 from trizone.cluster.objects.store import ObjectInfo, ObjectStore, StoreUnavailableError
 from trizone.cluster.runtime.pace import JobSteps
-from trizone.formats.reader import read_rows
+from trizone.formats.bookmarks import Bookmark, BookmarkedRows
 from trizone.formats.rows import (
     RECORD_BYTES_MAX,
     RECORD_TOO_LARGE,
@@ -35,34 +35,46 @@ class ObjectRows(io.RawIOBase):
     """One object of a bucket, as the file that its parser reads. `consumed` counts the bytes taken so far."""
 
     def __init__(self, store: ObjectStore, info: ObjectInfo, steps: JobSteps) -> None:
+        self._reader: BookmarkedRows | None = None
         self._steps = steps
         self._store = store
         self._info = info
         self._ranges: deque[io.BytesIO] = deque()
         self._fetched = self.consumed = 0
 
-    async def rows(self, options: ReadOptions, skip: int) -> AsyncIterator[tuple[int, FileRow]]:
+    @property
+    def bookmark(self) -> Bookmark | None:
+        """A place at or shortly before the end of the last row, if the format has such places."""
+        return self._reader.bookmark if self._reader else None
+
+    async def rows(
+        self, options: ReadOptions, skip: int, bookmark: Bookmark | None = None
+    ) -> AsyncIterator[tuple[int, FileRow]]:
         """The rows with their indexes, without the first `skip`. Raises ObjectStoreError.
 
-        A compressed object is verified first. If it is damaged, its only row is that error.
+        A compressed object is verified first. If it is damaged, its only row is that error. With a `bookmark`, an
+        earlier run has verified it, and parsing begins there.
         """
-        if options.compression != "NONE":
+        if options.compression != "NONE" and bookmark is None:
             try:
                 await self._verify(options.compression)
             except FileError as error:  # also after `skip` rows, which an older release may have written unverified
                 yield skip, error_row(1, error, malformed=True, text="{}; none of its rows is imported")
                 return
+        reader = BookmarkedRows(cast("IO[bytes]", self), options)
+        try:
+            await self._take_steps(reader.skip_to(bookmark) if bookmark else ())
+        except FileError as error:
+            raise StoreUnavailableError(f"The object {self._info.key} changed while it was read: {error}") from error
         await self._fetch()
-        index = 0
-        for row in read_rows(cast("IO[bytes]", self), options):
+        self._reader = reader
+        for index, row in reader.rows():
             # The parser yields None for input without a row, such as a blank line, which allows a pause.
-            if row is not None:
-                if index >= skip:
-                    yield index, row
-                index += 1
+            if row is not None and index >= skip:
+                yield index, row
             if self._is_short():
                 await self._fetch()
-            elif row is None or index <= skip:  # the caller rests only after rows that it gets
+            elif row is None or index < skip:  # the caller rests only after rows that it gets
                 await self._steps.rest()
 
     def readinto(self, buffer: Any) -> int:
@@ -80,13 +92,24 @@ class ObjectRows(io.RawIOBase):
         """Return `consumed`."""
         return self.consumed
 
+    def seek(self, offset: int, _whence: int = 0) -> int:
+        """Go on at this offset from the start. Nothing can be read until the next download."""
+        self._ranges.clear()
+        self._fetched = self.consumed = offset
+        return offset
+
+    async def _take_steps(self, steps: Iterable[None]) -> None:
+        """Run the steps of a reader, and keep the download ahead of it."""
+        await self._fetch()
+        for _ in steps:
+            await self._steps.rest()
+            await self._fetch()
+
     async def _verify(self, compression: Compression) -> None:
         """Read to the end, and return to the start. Only the first ranges are kept. Raises FileError."""
         await self._fetch()
         first, fetched = [each.getvalue() for each in self._ranges], self._fetched
-        for _ in checking_steps(cast("IO[bytes]", self), compression):
-            await self._steps.rest()
-            await self._fetch()
+        await self._take_steps(checking_steps(cast("IO[bytes]", self), compression))
         self._ranges, self._fetched, self.consumed = deque(map(io.BytesIO, first)), fetched, 0
 
     def _is_short(self) -> bool:

@@ -37,6 +37,7 @@ class LoadChecks:
         self._share = parts.level.shares[NodeJob.OWN_JOBS]
         self._turns = VerificationTurns(parts.clock)
         self._checks: dict[int, asyncio.Task[None]] = parts.replicas.notes()  # by partition
+        self._passed_at: dict[int, int] = parts.replicas.notes()  # by partition: the position of its last verification
 
     async def serve(self, message: bytes) -> bytes:
         """Begin or continue the check of a replica, and answer when it has ended or after `ANSWER_AFTER_S`."""
@@ -58,10 +59,14 @@ class LoadChecks:
     async def _check(self, hosted: HostedReplica) -> None:
         """Walk the store's rows, and report any damage for repair."""
         await _await_applied(hosted)
+        position = hosted.partition.applied.position
+        if self._passed_at.get(hosted.partition_id) == position:  # the job has resumed, and asks again
+            return
         try:
             with closing(VerifiedCopy(hosted, self._turns)) as copy:
                 if await copy.verify(self._share, partial(hosted.allows, StorePurpose.CHECK)):
                     self.verified += 1
+                    self._passed_at[hosted.partition_id] = position
         except DAMAGE as error:
             hosted.found_damage(error)
         except StoreError:  # its encryption keys have gone

@@ -9,8 +9,7 @@ from trizone.errors import CommandError
 from trizone.toolkit.client import client_for
 from trizone.toolkit.client.target import add_target
 from trizone.toolkit.terminal.arguments import Parser, number_between
-from trizone.toolkit.terminal.progress import clear_progress, replace_line, warn
-from trizone.toolkit.terminal.text import progress_bar
+from trizone.toolkit.terminal.progress import ProgressEvent, clear_progress, print_progress, warn
 
 
 def define_partition(partition: Parser) -> None:
@@ -54,7 +53,7 @@ def _split(arguments: argparse.Namespace) -> None:
         if job.note and job.note != note:
             note = job.note
             warn(f"The split waits: {note}")
-        replace_line(progress_bar(job.fraction))
+        print_progress(ProgressEvent("status", "", job.fraction))
 
     try:
         job = client.follow_job(job_id, show)

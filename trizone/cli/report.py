@@ -32,6 +32,7 @@ from trizone.toolkit.client.status_model import (
     TableStatus,
     health_of,
 )
+from trizone.toolkit.client.work_status import WORK_NAMED, describe_work
 from trizone.toolkit.terminal.text import GREEN, RED, YELLOW, Styled, counted, print_table, printable
 
 COLOURS = {
@@ -64,6 +65,7 @@ _OPTIONAL_JSON_FIELDS = (
     "encryption",
     "sealed_partitions",
     "moves",
+    "work",
     "no_prefetch",
     "failing_requests",
 )
@@ -115,6 +117,9 @@ def show(status: Status, *, as_json: bool, details: bool = False, names_options:
     if status.moves:
         lines = describe_moves(status.moves, len(status.moves) if details else MOVES_NAMED)
         print("", *map(printable, lines), sep="\n")
+    if status.work:
+        lines = describe_work(status.work, len(status.work) if details else WORK_NAMED)
+        print("\nrunning:", *(f"  {printable(line)}" for line in lines), sep="\n")
     for subject, (heading, is_always_shown) in sections.items():
         own = [f"  {each.line}" for each in findings if each.subject == subject and _is_in_section(each, sections)]
         if own or is_always_shown:

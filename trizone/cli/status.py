@@ -109,7 +109,8 @@ def _of_table(statuses: list[Status], name: str) -> list[Status]:
             ids = {each.partition for each in (*partitions, *sealed)}
             moves = tuple(move for move in status.moves if move.partition in ids)
             reduced = replace(status, partitions=partitions, sealed_partitions=sealed, region_links=links, moves=moves)
-            found.append(replace(reduced, disk_use=only_table(status.disk_use, partitions[0].base_table)))
+            work = tuple(each for each in status.work if each.is_of(partitions[0].base_table))
+            found.append(replace(reduced, work=work, disk_use=only_table(status.disk_use, partitions[0].base_table)))
     if not found:
         meant = closest(name, {table.name for status in statuses for table in status.tables})
         raise CommandError(f"There is no table {name}.{suggestion(meant)}", code=1)
@@ -129,13 +130,13 @@ def _tables(arguments: argparse.Namespace) -> None:
 
 
 def _jobs(arguments: argparse.Namespace) -> None:
-    from trizone.cli.job_report import RegionJobs, show_jobs, watch_jobs
+    from trizone.cli.job_report import show_jobs, watch_jobs
 
-    def read() -> RegionJobs:
+    def read() -> list[Status]:
         statuses = _read(arguments)
         if not all(status.has_catalog for status in statuses):
             raise CommandError("The jobs are unknown: no process has sent the catalog.", code=1)
-        return {status.region: status.jobs for status in statuses}
+        return statuses
 
     if arguments.watch:
         watch_jobs(read, as_json=arguments.json, everything=arguments.all)

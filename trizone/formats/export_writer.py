@@ -30,6 +30,8 @@ from trizone.formats.manifests import FILES, DataFile, Export, data_files, manif
 
 FILE_BYTES = 16 << 20
 """A data file ends once it has this much text. It is held in memory, compressed, until then."""
+READ_FILES: Final = 4
+"""It also ends once the items for so many files were read, so that an export with a filter saves checkpoints too."""
 SLICE_RECORDS: Final = {"DYNAMODB_JSON": 500, "ION": 32}
 """How many records are encoded before other requests get their turn."""
 _RECEIPTS: Final = "_receipts/"
@@ -151,14 +153,15 @@ class ExportWriter:
         A file also ends early at a verified page, if going back would otherwise lose whole files or has happened.
         """
         file, state = _OpenFile(self._export), self._checkpoint.ahead or self._checkpoint
+        size_before = state.size
         async with read_ahead(source(state.position)) as pages:
             async for page in pages:
                 if state.source not in (b"", page.source):
                     raise RecordsLostError
                 ends_early = not state.source and (has_gone_back or self._checkpoint.ahead is not None)
-                if file.length >= FILE_BYTES or ends_early:
+                if file.length >= FILE_BYTES or state.size - size_before >= READ_FILES * FILE_BYTES or ends_early:
                     state = await self._finish(file, state)
-                    file = _OpenFile(self._export)
+                    file, size_before = _OpenFile(self._export), state.size
                 await file.add(page.records)
                 items, size = state.items + len(page.records), state.size + page.size
                 unverified = b"" if page.is_verified else page.source

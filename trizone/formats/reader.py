@@ -4,26 +4,36 @@ from __future__ import annotations
 
 import csv
 import io
+from collections.abc import Callable, Iterator
 from importlib.util import find_spec
-from typing import IO
+from typing import IO, TypeAlias
 
 from trizone.formats.csv_rows import csv_rows
 from trizone.formats.json_rows import PIECE_LENGTH, json_rows
 from trizone.formats.rows import FileError, Findings, ReadOptions, Rows, error_row
 from trizone.formats.streams import Decompressor, text_lines
 
+_Split: TypeAlias = Callable[[io.BufferedReader, str, int], Iterator[str]]
 
-def read_rows(file: IO[bytes], options: ReadOptions, findings: Findings | None = None) -> Rows:
+
+def read_rows(
+    file: IO[bytes],
+    options: ReadOptions,
+    findings: Findings | None = None,
+    *,
+    content: Decompressor | None = None,
+    split: _Split = text_lines,
+) -> Rows:
     """Yield the file's rows. Bad content gives rows with an error, never an exception.
 
     None is yielded for input without a row, such as a blank line. Warnings are added to `findings`.
     As in DynamoDB's ImportTable, a syntax error ends the file. With `options.lenient`, which `trizone table import`
-    sets, reading continues.
+    sets, reading continues. `bookmarks.py` passes the file's `content`, and its own way to `split` it into lines.
     """
     line = 0  # the last row's line, to locate an error that ends the file
-    content = Decompressor(file, options.compression)
+    content = content or Decompressor(file, options.compression)
     try:
-        for row in _rows(file, content, options, findings or Findings()):
+        for row in _rows(file, content, options, findings or Findings(), split):
             content.frames = 0  # the decompressor's limit on zstd frames applies to each row separately
             yield row
             if row is not None:
@@ -45,7 +55,7 @@ def missing_library(file_format: str | None) -> str | None:
     return None
 
 
-def _rows(file: IO[bytes], decompressor: Decompressor, options: ReadOptions, findings: Findings) -> Rows:
+def _rows(file: IO[bytes], decompressor: Decompressor, options: ReadOptions, findings: Findings, split: _Split) -> Rows:
     """Return the rows from the format's own reader. Raises FileError."""
     if advice := missing_library(options.format):
         raise FileError(advice)
@@ -59,6 +69,6 @@ def _rows(file: IO[bytes], decompressor: Decompressor, options: ReadOptions, fin
 
         return ion_rows(content, options)
     if options.format == "CSV":
-        return csv_rows(text_lines(content, options.encoding), options, findings)
+        return csv_rows(split(content, options.encoding, 0), options, findings)
     # Lenient JSON may be one huge line, so it is read in pieces. 0 asks for whole lines.
-    return json_rows(text_lines(content, options.encoding, PIECE_LENGTH if options.lenient else 0), options, findings)
+    return json_rows(split(content, options.encoding, PIECE_LENGTH if options.lenient else 0), options, findings)

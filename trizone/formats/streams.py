@@ -18,7 +18,8 @@ FRAMES_MAX = 20_000
 UNBROKEN_BYTES_MAX = 256 << 20
 """The longest run of decompressed bytes without a line break or a closing brace. Checking more could take hours."""
 COMPRESSED_SUFFIXES = (".gz", ".zst", ".zstd")
-_CHECK_STEP_BYTES = 1 << 18
+STEP_BYTES = 1 << 18
+"""So much is decompressed at a time while no rows are read."""
 _MAGIC: dict[bytes, Compression] = {b"\x1f\x8b": "GZIP", b"\x28\xb5\x2f\xfd": "ZSTD"}
 
 
@@ -39,6 +40,7 @@ class Decompressor(io.RawIOBase):
         self.frames = 0
         self._file = file
         self._compression = compression
+        self._unread = io.BytesIO()
         self._errors: tuple[type[Exception], ...] = ()
         self._read: Callable[[int], bytes] = file.read
         if compression == "GZIP":
@@ -73,6 +75,10 @@ class Decompressor(io.RawIOBase):
             data = self._frame.decompress(packed, length)
         return data
 
+    def unread(self, data: bytes) -> None:
+        """Put these bytes before the remaining content."""
+        self._unread = io.BytesIO(data)
+
     def readable(self) -> bool:
         """Return True, as `io.BufferedReader` requires."""
         return True
@@ -80,7 +86,7 @@ class Decompressor(io.RawIOBase):
     def readinto(self, buffer: Any) -> int:
         """Fill the start of the buffer."""
         try:
-            data = self._read(len(buffer))
+            data = self._unread.read(len(buffer)) or self._read(len(buffer))
         except self._errors as error:
             raise FileError(f"The file is not valid {self._compression}: {error}") from error
         buffer[: len(data)] = data
@@ -94,7 +100,7 @@ def checking_steps(file: IO[bytes], compression: Compression) -> Iterator[None]:
     file can be trusted before this has ended.
     """
     content = Decompressor(file, compression)
-    buffer = bytearray(_CHECK_STEP_BYTES)
+    buffer = bytearray(STEP_BYTES)
     unbroken = 0  # the bytes since the last step that had a possible end of a record
     while length := content.readinto(buffer):
         has_break = any(buffer.find(end, 0, length) >= 0 for end in b"\n\r}")

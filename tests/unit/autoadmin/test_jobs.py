@@ -18,6 +18,7 @@ from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.features import Feature
 from trizone.cluster.wire import node_pb2
 from trizone.dynamo.table import Index, KeySchema
+from trizone.toolkit.client.status_model import Status
 
 
 def backfilling(level=Feature.CATALOG_RECORDS):
@@ -87,7 +88,7 @@ QUARTER = Job("export", 1, "orders", 0, parts={"1": PartProgress(1, 4)}, note="\
 @pytest.mark.parametrize("terminal", [False, True])
 def test_only_a_terminal_gets_a_progress_bar(terminal, capsys, monkeypatch):
     monkeypatch.setattr(sys.stdout, "isatty", lambda: terminal)
-    job_report.show_jobs({"r": {"a": QUARTER}}, as_json=False, everything=False)
+    job_report.show_jobs([Status("", (), (), jobs={"a": QUARTER})], as_json=False, everything=False)
     text = capsys.readouterr().out
     assert ("25%" in text, "[#####---------------]" in text, "\x1b[2J" in text) == (True, terminal, False)
 
@@ -95,5 +96,5 @@ def test_only_a_terminal_gets_a_progress_bar(terminal, capsys, monkeypatch):
 def test_watching_ends_with_the_last_job(capsys, monkeypatch):
     monkeypatch.setattr(job_report, "WATCH_INTERVAL_S", 0)
     states = iter([QUARTER, QUARTER.ended_as("COMPLETED", 3)])
-    job_report.watch_jobs(lambda: {"r": {"a": next(states)}}, as_json=True, everything=False)
+    job_report.watch_jobs(lambda: [Status("", (), (), jobs={"a": next(states)})], as_json=True, everything=False)
     assert [(job["state"], job["progress"]) for job in json.loads(capsys.readouterr().out)] == [("COMPLETED", 1)]

@@ -26,8 +26,8 @@ from trizone.operator_tools.backup.verify import ArchiveTarget, Finding, Report,
 from trizone.operator_tools.launcher.composition import overridden
 from trizone.toolkit.client import client_for, connect
 from trizone.toolkit.client.target import DATA_DEFAULT, Endpoint, SettingsFiles
-from trizone.toolkit.terminal.progress import ProgressEvent, clear_progress, replace_line, warn
-from trizone.toolkit.terminal.text import GREEN, RED, Styled, counted, print_table, printable, progress_bar
+from trizone.toolkit.terminal.progress import ProgressEvent, StatusLine, clear_progress, replace_line, warn
+from trizone.toolkit.terminal.text import GREEN, RED, Styled, counted, print_table, printable
 
 TERMINAL_INTERVAL_S: Final = 0.2
 LOG_INTERVAL_S: Final = 5.0
@@ -98,12 +98,13 @@ class _StatusPrinter:
     def __init__(self) -> None:
         self._is_terminal = sys.stderr.isatty()
         self._next_at = float("-inf")
+        self._line = StatusLine()
 
     def show(self, status: ProgressEvent) -> None:
         if time.monotonic() >= self._next_at or status.fraction == 1:
             self._next_at = time.monotonic() + (TERMINAL_INTERVAL_S if self._is_terminal else LOG_INTERVAL_S)
             write = replace_line if self._is_terminal else warn
-            write(f"{progress_bar(status.fraction or 0)}  {status.text}")
+            write(self._line.text(status))
 
 
 def _show(report: Report, *, read_data: bool) -> None:

@@ -17,6 +17,7 @@ from typing import Final
 
 import orjson
 
+from trizone.cluster.forecast import rough_duration
 from trizone.data_tools.backfill.changes import GuardedChange, key_text
 from trizone.data_tools.backfill.checkpoint import BackfillCheckpoint
 from trizone.data_tools.backfill.estimate import PRICES, Estimate
@@ -212,13 +213,7 @@ def estimate_lines(sample: BackfillCheckpoint, estimate: Estimate, options: Back
     where = f" in {regions} regions" if regions > 1 else ""
     yield f"Cost: {cost} on demand{where}, at us-east-1's prices of {PRICES.date}."
     limits = f"{options.write_units:,} write and {options.read_units:,} read units a second"
-    yield f"Time: about {_duration(seconds)}, if the endpoint keeps up with {limits}."
-
-
-def _duration(seconds: float) -> str:
-    if seconds < 120:
-        return f"{max(1.0, seconds):.0f} s"
-    return f"{seconds / 60:.0f} minutes" if seconds < 7_200 else f"{seconds / 3_600:,.1f} hours"
+    yield f"Time: about {rough_duration(seconds)}, if the endpoint keeps up with {limits}."
 
 
 def _value_text(value: AttributeValue | None) -> str:

@@ -23,18 +23,27 @@ CHECKED_BYTES_MIN = 1 << 20
 """Callers leave a smaller load to the checks of each read and to the scrub, so that small jobs wait for no node."""
 
 
-async def verify_stores(transport: Transport, topology: Callable[[], Topology], table: int) -> None:
+async def verify_stores(
+    transport: Transport,
+    topology: Callable[[], Topology],
+    table: int,
+    on_checked: Callable[[int, int], None] = lambda _done, _total: None,
+) -> None:
     """Return once each replica of the table is verified, or known to be damaged, so that it waits for its repair.
 
     A node that does not answer is passed over, because a job must finish with a zone down. Its scrub checks it later.
-    A split verifies the rows that it copies.
+    A split verifies the rows that it copies. `on_checked` gets the numbers of ended and of all checks, from 0 on.
     """
     partitions: dict[int, list[int]] = {}  # by node
     for partition in topology().partitions_of(table):
         for replica in partition.replicas:
             partitions.setdefault(replica.node, []).append(partition.id)
 
+    done, total = 0, sum(map(len, partitions.values()))
+    on_checked(done, total)
+
     async def verify_on(node: int) -> None:
+        nonlocal done
         for partition in partitions[node]:
             request = node_pb2.VerifyRequest(cluster_id=topology().cluster_id, partition=partition).SerializeToString()
             has_ended = False
@@ -46,5 +55,6 @@ async def verify_stores(transport: Transport, topology: Callable[[], Topology], 
                 except TransportError:
                     return
                 has_ended = node_pb2.VerifyReply.FromString(reply).has_ended
+            on_checked(done := done + 1, total)
 
     await asyncio.gather(*map(verify_on, partitions))

@@ -184,6 +184,7 @@ def _member_only(reply: admin_pb2.StatusReply) -> bytes:
         member=reply.member,
         loads=reply.loads,
         archive=reply.archive,
+        work=reply.work,
         key_problem=reply.key_problem,
         node_failures=reply.node_failures,
         events=reply.events,

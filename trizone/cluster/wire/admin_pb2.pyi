@@ -251,7 +251,7 @@ class StatusRequest(_message.Message):
     def __init__(self, cluster_id: _Optional[str] = ...) -> None: ...
 
 class StatusReply(_message.Message):
-    __slots__ = ("catalog", "nodes", "routers", "pid", "member", "loads", "archive", "key_problem", "node_failures", "events", "refusals", "catalog_problems", "region", "broken_links", "stalled_nodes", "expiring_certificates")
+    __slots__ = ("catalog", "nodes", "routers", "pid", "member", "loads", "archive", "key_problem", "node_failures", "events", "refusals", "catalog_problems", "region", "broken_links", "stalled_nodes", "work", "expiring_certificates")
     class NodeFailuresEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -274,6 +274,7 @@ class StatusReply(_message.Message):
     REGION_FIELD_NUMBER: _ClassVar[int]
     BROKEN_LINKS_FIELD_NUMBER: _ClassVar[int]
     STALLED_NODES_FIELD_NUMBER: _ClassVar[int]
+    WORK_FIELD_NUMBER: _ClassVar[int]
     EXPIRING_CERTIFICATES_FIELD_NUMBER: _ClassVar[int]
     catalog: _common_pb2.CatalogUpdate
     nodes: _containers.RepeatedCompositeFieldContainer[_node_pb2.Report]
@@ -290,8 +291,27 @@ class StatusReply(_message.Message):
     region: str
     broken_links: _containers.RepeatedCompositeFieldContainer[_node_pb2.BrokenLink]
     stalled_nodes: _containers.RepeatedCompositeFieldContainer[StalledNode]
+    work: _containers.RepeatedCompositeFieldContainer[WorkProgress]
     expiring_certificates: _containers.RepeatedCompositeFieldContainer[_common_pb2.ExpiringCertificate]
-    def __init__(self, catalog: _Optional[_Union[_common_pb2.CatalogUpdate, _Mapping]] = ..., nodes: _Optional[_Iterable[_Union[_node_pb2.Report, _Mapping]]] = ..., routers: _Optional[_Iterable[_Union[_common_pb2.RouterRecord, _Mapping]]] = ..., pid: _Optional[int] = ..., member: _Optional[_Union[MemberRecord, _Mapping]] = ..., loads: _Optional[_Iterable[_Union[PartitionLoad, _Mapping]]] = ..., archive: _Optional[_Union[ArchiveStatus, _Mapping]] = ..., key_problem: _Optional[str] = ..., node_failures: _Optional[_Mapping[str, str]] = ..., events: _Optional[_Iterable[_Union[ClusterEvent, _Mapping]]] = ..., refusals: _Optional[_Iterable[str]] = ..., catalog_problems: _Optional[_Iterable[str]] = ..., region: _Optional[str] = ..., broken_links: _Optional[_Iterable[_Union[_node_pb2.BrokenLink, _Mapping]]] = ..., stalled_nodes: _Optional[_Iterable[_Union[StalledNode, _Mapping]]] = ..., expiring_certificates: _Optional[_Iterable[_Union[_common_pb2.ExpiringCertificate, _Mapping]]] = ...) -> None: ...
+    def __init__(self, catalog: _Optional[_Union[_common_pb2.CatalogUpdate, _Mapping]] = ..., nodes: _Optional[_Iterable[_Union[_node_pb2.Report, _Mapping]]] = ..., routers: _Optional[_Iterable[_Union[_common_pb2.RouterRecord, _Mapping]]] = ..., pid: _Optional[int] = ..., member: _Optional[_Union[MemberRecord, _Mapping]] = ..., loads: _Optional[_Iterable[_Union[PartitionLoad, _Mapping]]] = ..., archive: _Optional[_Union[ArchiveStatus, _Mapping]] = ..., key_problem: _Optional[str] = ..., node_failures: _Optional[_Mapping[str, str]] = ..., events: _Optional[_Iterable[_Union[ClusterEvent, _Mapping]]] = ..., refusals: _Optional[_Iterable[str]] = ..., catalog_problems: _Optional[_Iterable[str]] = ..., region: _Optional[str] = ..., broken_links: _Optional[_Iterable[_Union[_node_pb2.BrokenLink, _Mapping]]] = ..., stalled_nodes: _Optional[_Iterable[_Union[StalledNode, _Mapping]]] = ..., work: _Optional[_Iterable[_Union[WorkProgress, _Mapping]]] = ..., expiring_certificates: _Optional[_Iterable[_Union[_common_pb2.ExpiringCertificate, _Mapping]]] = ...) -> None: ...
+
+class WorkProgress(_message.Message):
+    __slots__ = ("id", "kind", "subject", "fraction", "remaining_s", "stalled_s", "note")
+    ID_FIELD_NUMBER: _ClassVar[int]
+    KIND_FIELD_NUMBER: _ClassVar[int]
+    SUBJECT_FIELD_NUMBER: _ClassVar[int]
+    FRACTION_FIELD_NUMBER: _ClassVar[int]
+    REMAINING_S_FIELD_NUMBER: _ClassVar[int]
+    STALLED_S_FIELD_NUMBER: _ClassVar[int]
+    NOTE_FIELD_NUMBER: _ClassVar[int]
+    id: str
+    kind: str
+    subject: str
+    fraction: float
+    remaining_s: int
+    stalled_s: int
+    note: str
+    def __init__(self, id: _Optional[str] = ..., kind: _Optional[str] = ..., subject: _Optional[str] = ..., fraction: _Optional[float] = ..., remaining_s: _Optional[int] = ..., stalled_s: _Optional[int] = ..., note: _Optional[str] = ...) -> None: ...
 
 class StalledNode(_message.Message):
     __slots__ = ("node", "avoided_s", "stalled_s")

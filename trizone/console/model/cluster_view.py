@@ -246,9 +246,9 @@ class ClusterPicture:
         """The running drills, jobs, moves and repairs, and the active faults."""
         for step in self.steps:
             yield [badge("drill"), GridCell(step, "wrapped"), ""]
-        for job in self.status.jobs.values():
-            if job.running:
-                yield [badge(job.kind), " · ".join(filter(None, (job.subject, job.note))), share(job.fraction)]
+        for work in self.status.work:
+            text = " · ".join(filter(None, (work.subject, work.outlook, work.note)))
+            yield [badge(work.kind), text, share(work.progress)]
         for each in self.status.partitions:
             if each.state == "rebuilding":
                 kind = "move" if all(self._is_up(replica.node) for replica in each.replicas) else "repair"

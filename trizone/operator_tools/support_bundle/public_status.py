@@ -27,6 +27,7 @@ def public_status(status: Status) -> dict[str, object]:
         "partitions": [_partition(each) for each in status.partitions],
         "sealed_partitions": [_partition(each) for each in status.sealed_partitions],
         "jobs": {id_: _job(job) for id_, job in status.jobs.items()},
+        "work": [replace(each, note="") for each in status.work],  # as for jobs
         "problems": [
             replace(each, detail=_without_data(each.detail), remedy=_without_data(each.remedy))
             for each in status.problems

@@ -49,6 +49,7 @@ from trizone.toolkit.client.sickness_status import (
     shortages,
     slow_nodes,
 )
+from trizone.toolkit.client.work_status import WorkStatus, running_work
 from trizone.toolkit.local.data_directory import ProcessRecord
 
 REPLICAS = 3
@@ -220,6 +221,7 @@ class Status:
     recovery: RecoveryStatus | None = None
     shortages: tuple[NodeShortage, ...] = ()
     moves: tuple[MoveStatus, ...] = ()
+    work: tuple[WorkStatus, ...] = ()
     no_prefetch: NoPrefetch | None = None
     failing_requests: tuple[FailingRequests, ...] = ()
     past_events: tuple[PastEvent, ...] = ()
@@ -300,6 +302,7 @@ def status_of(endpoint: str, survey: Survey, launched: Sequence[ProcessRecord] =
         shortages=shortages(reports.values()),
         slow_nodes=slow_nodes(reports.values()),
         moves=tuple(_moves(catalog, reports, (*active, *sealed))),
+        work=running_work(JOBS.all(records), members.values()),
         no_prefetch=no_prefetch(reports.values()),
         failing_requests=failing_requests(_routers(members.values())),
         past_events=tuple(_past_events(members.values(), ACKNOWLEDGED.get(records, EVENTS) or ())),

@@ -7,9 +7,11 @@ An engine, such as an import or a restore, takes a `ProgressCallback` and prints
 from __future__ import annotations
 
 import sys
+import time
 from collections.abc import Callable
 from typing import Final, Literal, NamedTuple, TypeAlias
 
+from trizone.cluster.forecast import Forecast, outlook
 from trizone.toolkit.terminal.text import printable, progress_bar
 
 
@@ -30,11 +32,31 @@ NO_STATUS: Final = ProgressEvent("status", "")
 """Removes the status. An engine sends it when its work ends, for whatever reason."""
 
 
+class StatusLine:
+    """Turns one status after another into a line with a bar and the remaining time."""
+
+    def __init__(self, clock: Callable[[], float] = time.monotonic) -> None:
+        self._clock = clock
+        self._forecast = Forecast()
+
+    def text(self, status: ProgressEvent) -> str:
+        """Return the line. A status without a fraction ends the work that the forecast was for."""
+        if status.fraction is None:
+            self._forecast = Forecast()
+            return printable(status.text)
+        forecast, now, fraction = self._forecast, self._clock(), min(1.0, status.fraction)
+        forecast.observe(now, fraction)
+        words = filter(None, (printable(status.text), outlook(forecast.remaining_s(now), forecast.stalled_s(now))))
+        return f"{progress_bar(fraction)} {', '.join(words)}"
+
+
+_last_line: Final = StatusLine()
+
+
 def print_progress(event: ProgressEvent) -> None:
     """Print a step on standard output, a warning on standard error, and a status only on a terminal's last line."""
     if event.kind == "status":
-        bar = "" if event.fraction is None else f"{progress_bar(min(1.0, event.fraction))} "
-        replace_line(bar + printable(event.text))
+        replace_line(_last_line.text(event))
     elif event.kind == "warning":
         warn(event.text)
     else:

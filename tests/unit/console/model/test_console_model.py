@@ -14,6 +14,7 @@ from trizone.console.model.values import parse_item
 from trizone.dynamo.errors import ApiError
 from trizone.formats import typed_csv
 from trizone.toolkit.client.status_model import PartitionStatus, ReplicaStatus, Status
+from trizone.toolkit.client.work_status import running_work
 from trizone.toolkit.local.data_directory import ProcessRecord
 
 NODES = tuple(ProcessRecord(name, "storagenode", "r", name, 1, name, "") for name in "abc")
@@ -34,8 +35,8 @@ def test_a_failover_changes_the_health_and_the_layout():
 
 
 def test_moves_repairs_and_splits_are_listed():
-    split = Job(kind="split", table=1, subject="t", started=0)
-    pictures = [picture(), picture(state="rebuilding"), picture(1, "c", state="rebuilding"), picture(jobs={"1": split})]
+    split = running_work({"1": Job(kind="split", table=1, subject="t", started=0)}, ())
+    pictures = [picture(), picture(state="rebuilding"), picture(1, "c", state="rebuilding"), picture(work=split)]
     assert [[row[0].text for row in each.work_rows()] for each in pictures] == [[], ["move"], ["repair"], ["split"]]
 
 
