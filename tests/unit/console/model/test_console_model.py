@@ -25,7 +25,8 @@ PARTITION = PartitionStatus(
 
 def picture(count=1, silent="", jobs=(), **changes):
     partitions = tuple(replace(PARTITION, partition=number, **changes) for number in range(count))
-    return ClusterPicture(Status("", NODES, partitions, silent=frozenset(silent), jobs=dict(jobs)))
+    work = running_work(dict(jobs), ())
+    return ClusterPicture(Status("", NODES, partitions, silent=frozenset(silent), jobs=dict(jobs), work=work))
 
 
 def test_a_failover_changes_the_health_and_the_layout():
@@ -35,8 +36,8 @@ def test_a_failover_changes_the_health_and_the_layout():
 
 
 def test_moves_repairs_and_splits_are_listed():
-    split = running_work({"1": Job(kind="split", table=1, subject="t", started=0)}, ())
-    pictures = [picture(), picture(state="rebuilding"), picture(1, "c", state="rebuilding"), picture(work=split)]
+    split = Job(kind="split", table=1, subject="t", started=0)
+    pictures = [picture(), picture(state="rebuilding"), picture(1, "c", state="rebuilding"), picture(jobs={"1": split})]
     assert [[row[0].text for row in each.work_rows()] for each in pictures] == [[], ["move"], ["repair"], ["split"]]
 
 
