@@ -16,7 +16,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 from collections import Counter
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from typing import Final
 
 from msgspec.structs import replace
@@ -33,6 +33,7 @@ from trizone.cluster.archive.periods import FOREVER
 from trizone.cluster.catalog.recoveries import AHEAD, last_recovery
 from trizone.cluster.catalog.setbacks import setback_of
 from trizone.cluster.catalog.topology import Partition, PartitionState
+from trizone.cluster.key_range import KeyRange
 from trizone.cluster.requests.executor import Executor
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo import codec
@@ -87,6 +88,11 @@ class ChangeCopy:
         self._is_flushed = False
 
     @property
+    def sizes(self) -> dict[int, int]:
+        """The bytes of each partition at its last read."""
+        return {partition: size for partition, (_, size) in self._counts.items()}
+
+    @property
     def through(self) -> int:
         """The time up to which all changes were read."""
         return min((cursor.through for cursor in self._cursors.values()), default=0)
@@ -136,10 +142,10 @@ class ChangeCopy:
         """
         self._late = None
         self._is_flushed = False
-        failure = await self._read_all()
+        failure = await self._read_all(list(self._cursors))
         if failure is None and flush:
             self._late = Counter()
-            failure = await self._read_all()
+            failure = await self._read_all(list(self._cursors))
         is_urgent = flush or self._size >= HELD_BYTES or self._cursors.keys() != self._writer.saved.cursors.keys()
         is_urgent |= self._clock.timeline != self._writer.saved.timeline
         if is_urgent or (self._rows and (failure is not None or not postpone())):
@@ -150,6 +156,25 @@ class ChangeCopy:
         if failure is not None:
             raise failure
         self._is_flushed = flush
+
+    async def catch_up(self, seen: Mapping[KeyRange, int]) -> set[KeyRange]:
+        """Archive the changes of these keys up to these log positions. Return the ranges for which that has failed."""
+        if behind := self._behind(seen):
+            self._is_flushed = False
+            await self._read_all(list(dict.fromkeys(partition for partition, _ in behind)))
+        if self._rows:
+            await self._save()
+        return {keys for _, keys in self._behind(seen)}
+
+    def _behind(self, seen: Mapping[KeyRange, int]) -> list[tuple[int, KeyRange]]:
+        """Return the partitions that are not read up to a range's position. Children continue a parent's positions."""
+        behind = []
+        for partition, cursor in self._cursors.items():
+            at = self._calls.topology.partition(partition)
+            for keys, position in seen.items():
+                if cursor.position < position and (at is None or (at.low < keys.high and keys.low < at.high)):
+                    behind.append((partition, keys))
+        return behind
 
     def _advanced(self) -> TableManifest:
         """Return the saved manifest with the current cursors and times."""
@@ -163,9 +188,11 @@ class ChangeCopy:
         self._rows = []
         self._size = 0
 
-    async def _read_all(self) -> ApiError | None:
-        """Read every partition to its end, and return the last ApiError, if any. Raises GapError and DivergedError."""
-        waiting = list(self._cursors)
+    async def _read_all(self, waiting: list[int]) -> ApiError | None:
+        """Read these partitions to their ends, and return the last ApiError, if any.
+
+        Raises GapError and DivergedError.
+        """
         failure = None
         while waiting:
             turn, waiting = waiting[:READS_AT_ONCE], waiting[READS_AT_ONCE:]

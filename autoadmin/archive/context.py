@@ -13,6 +13,7 @@ from typing import Final
 
 from trizone.autoadmin.archive.ages import Ages
 from trizone.autoadmin.archive.needs import Needs
+from trizone.autoadmin.archive.node_turns import NodeTurns
 from trizone.autoadmin.executor import Control
 from trizone.cluster.archive.encoding import ArchiveKeyError
 from trizone.cluster.archive.keys import as_archive_errors, unwrapped, without_keys
@@ -30,6 +31,8 @@ TABLES_AT_ONCE: Final = 8
 SLOW_TABLES_MAX: Final = 24
 SLOW_S: Final = 2.0
 """A step that takes longer counts against `SLOW_TABLES_MAX` instead of `TABLES_AT_ONCE`, if there is room."""
+PARTS_AT_ONCE: Final = 24
+"""So many parts of snapshots are copied at once. Each holds one run in memory, and two more copies while it uploads."""
 UPLOADS_PER_SECOND = 36
 """The rate of small uploads, over all tables. Each costs a run, a manifest and their checks, however small it is."""
 UPLOAD_WAIT_MAX_S: Final = 12.0
@@ -123,6 +126,9 @@ class ArchiverContext:
         self.settings = settings
         self.needs = needs
         self.turns = Turns()
+        self.copy_turns = NodeTurns(PARTS_AT_ONCE)
+        self.small_copy_turns = NodeTurns(TABLES_AT_ONCE)
+        """For the tables that fit into one run, which thus never wait for a large one."""
         self.ages = Ages(clock)
         self.full_at = float("-inf")  # the boot time at which the archive last refused an object for lack of space
         self.is_short_of_space = False

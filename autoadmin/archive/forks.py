@@ -63,7 +63,8 @@ async def inherited_manifest(claim: FolderClaim, table: int) -> TableManifest:
         found = await _last_own_manifest(claim, TableFolder(claim.store, parent, table))
         if found is not None:
             cursors = {key: replace(cursor, inherited=True) for key, cursor in found.cursors.items()}
-            return replace(found, cursors=cursors, inherited=True, counted=None, counting=None)
+            # The parent's unfinished snapshot may have writes that this cluster lacks.
+            return replace(found, cursors=cursors, inherited=True, unfinished=None, counted=None, counting=None)
     return TableManifest()
 
 

@@ -1,135 +1,294 @@
-"""Copies a live table's items to the archive in key order, which splits do not change.
+"""Copies a live table's items to the archive, from several partitions at once.
 
-The copy is a *snapshot*, from which backups and past times are restored. table_archiver.py advances it in steps. Each
-reads from the partitions' leaders and uploads one *run*, an object of sorted rows.
+The copy is a *snapshot*, from which backups and past times are restored. It consists of *parts*, ranges of keys that
+mostly have one partition each (snapshot_part.py). Each part has a task that uploads its *runs*, objects of sorted rows.
+These tasks never write the table's manifest: table_archiver.py has their progress recorded there (snapshot_record.py),
+and finishes the snapshot.
 
-A damaged store may hide items. So what a leader has sent counts only once that leader has verified the same file in
-the same term. Otherwise the copy goes back and reads it again.
+A part takes two kinds of turns at its partition's leader. Its table's turn lasts until it is done, so that a node has
+only a few unverified parts to lose. The turn that all tables share lasts for one run, so that no table waits for long.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable
-from typing import Final, NamedTuple
+import asyncio
+from collections.abc import Awaitable, Callable, Mapping, Sequence
+from functools import partial
+from typing import Final
 
 from msgspec.structs import astuple
 
 from trizone.autoadmin.archive.context import ArchiverContext
-from trizone.autoadmin.archive.partitions import read_items
+from trizone.autoadmin.archive.node_turns import NodeTurns
+from trizone.autoadmin.archive.snapshot_part import PartCopy, CopiedKeys
+from trizone.autoadmin.archive.snapshot_record import PartState, SnapshotRecord
 from trizone.autoadmin.archive.writer import TableWriter
 from trizone.cluster.archive import manifest as manifests
-from trizone.cluster.archive.encoding import RunBuilder, row_count
+from trizone.cluster.archive.encoding import RunBuilder
 from trizone.cluster.archive.manifest import Run, TableSnapshot, with_snapshot
-from trizone.cluster.key_range import ALL_KEYS
-from trizone.cluster.requests.sources import more_rounds
-from trizone.cluster.runtime.pace import JobSteps
+from trizone.cluster.catalog.topology import Partition
+from trizone.cluster.features import Feature
+from trizone.cluster.key_range import ALL_KEYS, KeyRange
+from trizone.cluster.runtime.tasks import Tasks
+from trizone.cluster.runtime.waiting import wait_at_most
+from trizone.dynamo.backoff import Backoff
+from trizone.dynamo.errors import ApiError
 
-VERIFY_STEP_BYTES: Final = 96 << 10
-"""One full step of a verification counts as a read of this size."""
-AWAITED_STEP_S: Final = 1.0
-"""A step that a request waits for ends after this time. A whole run from a slow disk could outlast that request."""
+FIRST_STEP_S: Final = 1.0
+"""The first step waits so long for a small table, whose backup is then finished before its request is answered."""
+RETRY_MIN_S, RETRY_MAX_S = 0.25, 2.0
+RECORD_S: Final = 10.0
+UNRECORDED_SHARE: Final = 1 / 16
+"""The most of a table that is uploaded and not recorded, or else one run. A failover repeats no more than that.
 
-
-class _Unverified(NamedTuple):
-    """The items from `start` on, which one source has sent."""
-
-    source: tuple[int, int, bytes]
-    """The partition, its leader's term, and the name of its store's file, which an older node does not give."""
-    start: bytes
-    size: int = 0
-    items: int = 0
-    is_due: bool = False
-    """Whether the next request asks the leader to verify its store."""
+Progress is recorded at half of this share, and after `RECORD_S`.
+"""
+RECORD_WAIT_S: Final = 5.0
+"""Uploads stop waiting for records if one takes so long, as it does while a partition does not answer."""
 
 
 class SnapshotCopy:
-    """One snapshot in progress. A failed step can be repeated."""
+    """One snapshot in progress: the manifest's unfinished one, or else a new one. Call `close` when done with it.
 
-    def __init__(self, writer: TableWriter, context: ArchiverContext) -> None:
+    `sizes()` returns the bytes of the table's partitions by id, as far as known. `wake` is called when there is
+    something to record, to finish or to report.
+    """
+
+    def __init__(
+        self,
+        writer: TableWriter,
+        context: ArchiverContext,
+        sizes: Callable[[], Mapping[int, int]],
+        wake: Callable[[], None],
+    ) -> None:
+        saved = writer.saved
         self._writer = writer
-        self._calls = context.calls
-        self._pace = context.pace_backup
-        self._share = context.share
-        self._rounds = 1  # about how many verifications each partition gets
+        self._table = writer.folder.table
+        self._context = context
+        self._sizes = sizes
+        self._wake = wake
         # The snapshot's start time. The saved manifest has the table's changes from `origin` up to `through`.
-        self._first = writer.saved.through if writer.saved.is_current else writer.saved.origin
-        self._position = ALL_KEYS.low
-        self._unverified: _Unverified | None = None
-        self._starts: list[bytes] = []  # the key at which each run begins
-        self.runs: list[Run] = []
+        self._first = saved.through if saved.is_current else saved.origin
+        if saved.unfinished is not None:
+            self._first = saved.unfinished.first
+        self._record = SnapshotRecord(writer, self._first)
+        self._parts: list[PartCopy] = []  # in key order; empty until the first step
+        self._size = 0  # of the table at the first step
+        self._tasks = Tasks()
+        self._turns = NodeTurns()
+        self._failures: dict[PartCopy, str] = {}  # of the parts whose last step has failed
+        self._error: Exception | None = None  # one that no storage node has caused, until `step` raises it
+        self._advanced = asyncio.Event()
+        self._recorded_at = context.clock.boottime()
+        self._uploading = 0  # bytes
+        self._has_room = asyncio.Event()
+        self._is_held_up = False  # whether an upload waits for `_has_room`
+        self._awaits_records = self._may_record
+        self._checked_damage: tuple[str, ...] = ()
+
+    @property
+    def runs(self) -> list[Run]:
+        """The runs that are uploaded, in key order."""
+        return [run for part in self._parts for run in part.runs]
+
+    @property
+    def copied_items(self) -> int:
+        """How many items are uploaded, including those of earlier leaders."""
+        return sum(run.rows for part in self._parts for run in part.runs)
 
     @property
     def is_read(self) -> bool:
         """Whether all items are uploaded and verified."""
-        return self._position >= ALL_KEYS.high and self._unverified is None
+        return bool(self._parts) and all(part.is_read for part in self._parts)
 
-    async def step(self, is_awaited: Callable[[], bool]) -> None:
-        """Read about one run of items and upload it. Raises ApiError and ObjectStoreError.
+    @property
+    def problem(self) -> str:
+        """Why a part does not advance; empty if all do."""
+        return next(iter(self._failures.values()), "")
 
-        Each request either reads a page of items or, once that is due, advances the leader's verification. The run
-        is cut short if it takes long while `is_awaited()`.
+    @property
+    def needs_record(self) -> bool:
+        """Whether it is time to `record` the progress."""
+        is_late = self._context.clock.boottime() - self._recorded_at >= RECORD_S
+        is_due = is_late or self._is_held_up or self._lacking() >= max(manifests.RUN_BYTES, self._window / 2)
+        return is_due and bool(self._unrecorded())
+
+    def has_new_damage(self) -> bool:
+        """Return whether the manifest has found one of its runs damaged since the last call."""
+        before, self._checked_damage = self._checked_damage, self._writer.saved.damaged if self._parts else ()
+        found = set(self._checked_damage).difference(before)
+        return bool(found) and any(run.name in found for run in self.runs)
+
+    async def step(self) -> None:
+        """Start the parts' tasks if this is the first step. Raises what the archive has refused them since the last."""
+        if not self._parts:
+            await self._begin()
+            if self._is_small:
+                await wait_at_most(self._advanced, FIRST_STEP_S)
+        if self._error is not None:
+            try:
+                raise self._error
+            finally:
+                self._error = None
+
+    async def record(self, catch_up: Callable[[dict[KeyRange, int]], Awaitable[set[KeyRange]]]) -> None:
+        """Save the progress in the manifest. Raises the errors of `FolderClaim` and of `catch_up`.
+
+        That is `ChangeCopy.catch_up`, and the parts for which it fails are left out. So the manifest's cursors
+        cover every write that a recorded run has. If a rollback of the cluster loses such a write, they show it.
         """
-        builder = RunBuilder()
-        # Progress stays in these two variables until the upload has succeeded.
-        start = self._position
-        unverified = self._unverified
-        checked = 0  # the cost of this step's verifications, in bytes
-        # Limits this task's share of the CPU: `rest` pauses for the work since `begin`, which is called after waits.
-        steps = JobSteps(self._share)
-        clock = self._share.clock
-        began = clock.boottime()
-        while (start < ALL_KEYS.high or unverified) and max(builder.raw_size, checked) < manifests.RUN_BYTES:
-            verifies = unverified is not None and unverified.is_due
-            at = unverified.start if unverified and verifies else start
-            page = await read_items(self._calls, self._writer.folder.table, at, verifies=verifies)
-            steps.begin()
-            reply = page.reply.statistics
-            found = reply.archive
-            source = page.partition.id, found.epoch, found.source
-            unverified = unverified or _Unverified(source, start)
-            if unverified.source != source:  # a split, a new leader or another file
-                self._go_back_to(unverified.start)
-                self._rounds = more_rounds(self._rounds)
-                return
-            if found.verifying:  # the leader has not finished its verification
-                cost = self._share.step_size(VERIFY_STEP_BYTES)
-                checked += cost
-                await self._pace(cost, busy=found.busy)
-                steps.begin()
-            elif verifies:  # the store is intact
-                unverified = None
-            else:
-                if found.last_key:  # the page is not empty
-                    builder.add(found.rows, start, found.last_key)
-                    await steps.rest()
-                    await self._pace(len(found.rows), busy=found.busy)
-                    steps.begin()
-                start = page.rest.low if page.rest else ALL_KEYS.high
-                size = unverified.size + len(found.rows)
-                items = unverified.items + row_count(found.rows)
-                # Verify at the partition's end, or after 1 / `_rounds` of its items. That share is not taken in bytes,
-                # because the rows of small items add up to many times the partition's reported size.
-                has_full_round = size >= manifests.RUN_BYTES and items > reply.items / self._rounds
-                is_due = has_full_round or start >= page.partition.high
-                unverified = unverified._replace(size=size, items=items, is_due=is_due)
-            if clock.boottime() - began >= AWAITED_STEP_S and is_awaited():
-                break
-        if builder.raw_size:
-            self.runs.append(await self._writer.put_run(builder))
-            self._starts.append(self._position)
-        self._position = start
-        self._unverified = unverified
+        states = [(PartState(part.progress, list(part.runs)), dict(part.seen)) for part in self._unrecorded()]
+        behind = await catch_up({keys: position for _, seen in states for keys, position in seen.items()})
+        if covered := [state for state, seen in states if behind.isdisjoint(seen)]:
+            await self._record.save(covered, list(self._parts))
+        self._recorded_at = self._context.clock.boottime()
+        self._awaits_records = not behind
+        self._wake_uploads()
 
-    def _go_back_to(self, key: bytes) -> None:
-        """Forget the runs with items from this key on. The sweep deletes their objects."""
-        key = min(key, self._unverified.start) if self._unverified else key
-        while self._position > key and self.runs:
-            self._position = self._starts.pop()
-            self.runs.pop()
-        self._position = min(self._position, key)
-        self._unverified = None
+    def run_ahead(self) -> None:
+        """Let uploads go on without waiting for the next record, which a failure delays."""
+        self._awaits_records = False
+        self._wake_uploads()
 
     async def finish(self) -> None:
-        """Add the snapshot to the manifest. The table's changes must have been flushed after the last step."""
+        """Add the snapshot to the manifest. The table's changes must have been flushed since it `is_read`."""
         listed = await self._writer.put_list(self.runs, self._first, self._writer.saved.through)
         await self._writer.save(with_snapshot(self._writer.saved, TableSnapshot(*astuple(listed))))
+
+    async def close(self) -> None:
+        """End the parts' tasks."""
+        await self._tasks.stop()
+
+    @property
+    def _is_small(self) -> bool:
+        return self._size < manifests.RUN_BYTES
+
+    @property
+    def _window(self) -> float:
+        return max(manifests.RUN_BYTES, self._size * UNRECORDED_SHARE)
+
+    @property
+    def _may_record(self) -> bool:
+        return self._context.control.topology.enabled(Feature.RESUMED_BACKUPS)
+
+    async def _begin(self) -> None:
+        """Start a part for each recorded one, up to where the next begins. They then divide the keys that are left."""
+        unfinished = self._writer.saved.unfinished
+        states = await self._record.load(unfinished) if unfinished else []
+        if not states or states[0].progress.low > ALL_KEYS.low:
+            states.insert(0, PartState(CopiedKeys.at(ALL_KEYS.low), []))
+        highs = [*(state.progress.low for state in states[1:]), ALL_KEYS.high]
+        self._size = sum(size for _, size in self._partitions())
+        self._parts = [
+            PartCopy(self._table, self._context, state.progress, high, state.runs)
+            for state, high in zip(states, highs, strict=True)
+        ]
+        self._start(self._parts)
+
+    def _partitions(self) -> list[tuple[Partition, int]]:
+        """Return the table's partitions in key order, with their sizes. An unknown size counts as that of a run."""
+        sizes, partitions = self._sizes(), self._context.calls.topology.partitions_of(self._table)
+        return [(each, sizes.get(each.id, manifests.RUN_BYTES)) for each in partitions]
+
+    def _start(self, parts: Sequence[PartCopy]) -> None:
+        for part in parts:
+            if not part.is_read:
+                self._tasks.essential(self._copy(part))
+
+    def _divide(self, part: PartCopy) -> None:
+        """Give the part's further partitions to new parts. Small ones stay together, so that they share a run."""
+        if (current := self._partition_of(part)) is None or current.high >= part.high:
+            return
+        cuts, gathered = [], 0
+        for partition, size in self._partitions():
+            if partition.high > part.next_key and partition.low < part.high:
+                is_unread = part.next_key < partition.low >= part.progress.position
+                if is_unread and gathered + size >= manifests.RUN_BYTES:
+                    cuts.append(partition.low)
+                    gathered = 0
+                gathered += size
+        if cuts:
+            new = [
+                PartCopy(self._table, self._context, CopiedKeys.at(low), high, [])
+                for low, high in zip(cuts, [*cuts[1:], part.high], strict=True)
+            ]
+            part.high, after = cuts[0], self._parts.index(part) + 1
+            self._parts[after:after] = new
+            self._start(new)
+
+    async def _copy(self, part: PartCopy) -> None:
+        """Copy a part to its end. After a failure it pauses, and lets the node's other parts go first."""
+        pauses = Backoff(RETRY_MIN_S, RETRY_MAX_S)
+        while not part.is_read:
+            try:
+                self._divide(part)
+                await self._copy_from_leader(part)
+            except Exception as error:
+                is_new = part not in self._failures
+                self._failures[part] = error.message if isinstance(error, ApiError) else str(error)
+                if not isinstance(error, ApiError):
+                    self._error = error
+                if is_new:
+                    pauses.reset()
+                    self._advanced.set()
+                    self._wake()
+            else:
+                continue
+            await asyncio.sleep(pauses.next())
+        if self.is_read:
+            self._advanced.set()
+            self._wake()
+
+    async def _copy_from_leader(self, part: PartCopy) -> None:
+        """Take steps until the part is read, goes back, or goes on at another node."""
+        leader = partial(self._leader_of, part)
+        shared = self._context.small_copy_turns if self._is_small else self._context.copy_turns
+        async with self._turns.take(leader) as node:
+            has_gone_back = False
+            while not (part.is_read or has_gone_back) and leader() == node:
+                async with shared.take(leader):
+                    has_gone_back = not await part.step(self._upload)
+                self._failures.pop(part, None)
+                if self.needs_record:
+                    self._wake()
+
+    def _partition_of(self, part: PartCopy) -> Partition | None:
+        """Return the partition that the part's next request goes to, unless the table was deleted."""
+        try:
+            return self._context.calls.topology.partition_for(self._table, part.next_key)
+        except LookupError:
+            return None
+
+    def _leader_of(self, part: PartCopy) -> int:
+        """Return the node that serves the part's next request, or 0 if none is known."""
+        partition = self._partition_of(part)
+        return 0 if partition is None else self._context.control.view.leader_node(partition)
+
+    async def _upload(self, builder: RunBuilder) -> Run:
+        """Upload a run once it fits into `UNRECORDED_SHARE`."""
+        size = builder.raw_size
+        while self._awaits_records and 0 < (ahead := self._uploading + self._lacking()) > self._window - size:
+            self._is_held_up = True
+            if ahead > self._uploading:
+                self._wake()
+            if not await wait_at_most(self._has_room, RECORD_WAIT_S) and self._lacking():
+                self.run_ahead()
+        self._uploading += size
+        try:
+            return await self._writer.put_run(builder)
+        finally:
+            self._uploading -= size
+            self._wake_uploads()
+
+    def _wake_uploads(self) -> None:
+        self._is_held_up = False
+        self._has_room.set()
+        self._has_room = asyncio.Event()
+
+    def _unrecorded(self) -> list[PartCopy]:
+        """Return the parts that are worth recording; none while an older release may lead next."""
+        return [part for part in self._parts if self._record.lacks(part)] if self._may_record else []
+
+    def _lacking(self) -> int:
+        """Return the bytes of the runs that are worth recording."""
+        return sum(map(self._record.lacking_bytes, self._unrecorded()))

@@ -97,6 +97,11 @@ class TableArchiver:
         return self._writer.saved
 
     @property
+    def snapshot(self) -> SnapshotCopy | None:
+        """The snapshot in progress, if any."""
+        return self._snapshot
+
+    @property
     def lag_s(self) -> float:
         """The age of the oldest change that the archive may lack."""
         return (self._context.now_ms() - self.manifest.times.calendar_time(self.through)) / 1000
@@ -179,6 +184,7 @@ class TableArchiver:
         finally:
             self._is_finished = True
             _resolve(self._flush_waiters, None)
+            await self._end_snapshot()
             await self._backups.close()
 
     async def _attempt(self) -> None:
@@ -195,9 +201,9 @@ class TableArchiver:
             key_pause_s = self._context.settings.key_check_interval if isinstance(error, ArchiveKeyError) else 0
             await asyncio.sleep(RETRY_INTERVAL_S if self._is_awaited() else max(key_pause_s, self._idle_pause_s()))
             return
-        self.problem = ""
-        self._has_logged_failure = False
-        if not (self._snapshot or self._upkeep.is_busy or self._backups.is_busy or self._is_finished):
+        self.problem = self._snapshot.problem if self._snapshot else ""
+        self._has_logged_failure &= bool(self.problem)
+        if not (self._upkeep.is_busy or self._backups.is_busy or self._is_finished):
             await wait_at_most(self._woken, max(0.001, self._next_copy_at - self._context.clock.boottime()))
 
     def _is_awaited(self) -> bool:
@@ -253,7 +259,8 @@ class TableArchiver:
         elif self._is_unreadable(
             for_deletion=bool(waiting) and self._must_verify
         ):  # the nodes keep the changes that are left
-            self._changes = self._snapshot = None
+            self._changes = None
+            await self._end_snapshot()
             self._next_copy_at = self._context.clock.boottime() + self._idle_pause_s()
             cut = Cut(writer.folder.moment(self.manifest, self.manifest.latest), 0, 0, exact=False)
         else:
@@ -287,7 +294,8 @@ class TableArchiver:
         )
 
     async def _end_lost_history(self) -> None:
-        self._changes = self._snapshot = self._clock = None
+        self._changes = self._clock = None
+        await self._end_snapshot()
         self._sweeper.forget()
         await end_lost_history(self._writer, self._context)
 
@@ -316,9 +324,18 @@ class TableArchiver:
         """Encrypt new runs with the table's current keys. A snapshot in progress that has plain runs begins again."""
         table = self._context.control.topology.live_table(self._table)
         if table is not None and table.encryption is not None and table.encryption != self.manifest.keys:
+            # An upload that is cancelled may still arrive.
+            expects_plain = self.is_inheriting or bool(self._writer.uploading)
             if not self.manifest.keys:
-                self._snapshot = None
-            await self._writer.use_keys(table.encryption, is_inheriting=self.is_inheriting)
+                await self._end_snapshot()
+            await self._writer.use_keys(table.encryption, expects_plain=expects_plain)
+
+    async def _end_snapshot(self) -> None:
+        """Stop the tasks of the snapshot in progress. What the manifest has recorded of it stays."""
+        if (snapshot := self._snapshot) is not None:
+            self._snapshot = None
+            self._sweeper.later()
+            await snapshot.close()
 
     async def _maintain(self, answer_flushes: Callable[[], None] = lambda: None) -> None:
         """Advance the backups, call `answer_flushes`, and then merge, prune and scrub.
@@ -340,12 +357,14 @@ class TableArchiver:
     async def _run_upkeep(self) -> None:
         """Do one step of merging, pruning and scrubbing, sparing the runs of a snapshot or backup in progress."""
         in_use = list(self._snapshot.runs) if self._snapshot else []
+        in_use += self._writer.uploading.values()
         in_use += self._backups.in_use
         await self._upkeep.step(self._needs, in_use)
 
     async def _stop_following(self) -> None:
         """Stop copying changes, and record in the manifest that the archived period has ended."""
-        self._changes = self._snapshot = None
+        self._changes = None
+        await self._end_snapshot()
         if self.manifest.cursors:
             self._sweeper.later()
             await self._writer.save(closed(self.manifest))
@@ -369,24 +388,57 @@ class TableArchiver:
                 raise unavailable("The table is being recovered")
             await changes.begin()
         flush = flush or self._needs_flush(needs)
-        if flush or self._next_copy_at <= context.clock.boottime():
-            await self._copy(changes, flush=flush)
+        await self._record_snapshot(changes)
+        try:
+            if flush or self._next_copy_at <= context.clock.boottime():
+                await self._copy(changes, flush=flush)
+        except ApiError:  # the other partitions' items can still be copied
+            if snapshot := self._snapshot or (self.manifest.unfinished and self._start_snapshot()):
+                snapshot.run_ahead()
+                await snapshot.step()
+            raise
         if bool(needs.days) != bool(self.manifest.recovery_since):  # recovery was turned on or off
             await writer.save(replace(self.manifest, recovery_since=self.manifest.through if needs.days else 0))
-        if self._snapshot is None and needs_snapshot(self.manifest, needs.days):
-            self._snapshot = SnapshotCopy(writer, context)
-        if (snapshot := self._snapshot) is not None:
-            await snapshot.step(self._is_awaited)
-            if snapshot.is_read:
-                await self._copy(changes, flush=True)
-                await snapshot.finish()
-                self._snapshot = None
-                await writer.settle()
+        await self._advance_snapshot(changes, needs)
         if needs.creating:
             manifest = self.manifest
             cut = changes.cut if flush else None
             await context.control.change(lambda catalog: with_backup_moments(catalog, needs.creating, manifest, cut))
         return changes.cut
+
+    async def _record_snapshot(self, changes: ChangeCopy) -> None:
+        """Record the progress of the snapshot, if that is due."""
+        if (snapshot := self._snapshot) is not None and snapshot.needs_record:
+            self._sweeper.later()  # new lists replace old ones
+            runs_before = len(self.manifest.runs)
+            await snapshot.record(changes.catch_up)
+            if len(self.manifest.runs) != runs_before:
+                self._changed_at = self._context.clock.boottime()
+
+    def _start_snapshot(self) -> SnapshotCopy:
+        def sizes() -> dict[int, int]:
+            return self._changes.sizes if self._changes else {}
+
+        self._snapshot = SnapshotCopy(self._writer, self._context, sizes, self.wake)
+        return self._snapshot
+
+    async def _advance_snapshot(self, changes: ChangeCopy, needs: Needs) -> None:
+        """Start or resume a snapshot if one is due, and finish one that is read. A damaged one begins again."""
+        writer, snapshot = self._writer, self._snapshot
+        if snapshot is None:
+            if self.manifest.unfinished is None and not needs_snapshot(self.manifest, needs.days):
+                return
+            snapshot = self._start_snapshot()
+        await snapshot.step()
+        if snapshot.has_new_damage():
+            await self._end_snapshot()
+            await writer.save(replace(self.manifest, unfinished=None))
+            self.wake()
+        elif snapshot.is_read:
+            await self._copy(changes, flush=True)
+            await snapshot.finish()
+            await self._end_snapshot()
+            await writer.settle()
 
     def _needs_flush(self, needs: Needs) -> bool:
         """Return whether all changes up to now must be saved although no caller waits for that.

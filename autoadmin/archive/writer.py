@@ -12,6 +12,7 @@ import asyncio
 import contextlib
 import logging
 from collections.abc import AsyncIterator, Callable, Collection, Sequence
+from functools import partial
 from operator import itemgetter
 
 import msgspec
@@ -30,7 +31,7 @@ from trizone.cluster.archive.encoding import (
     in_blocks,
     verify_run,
 )
-from trizone.cluster.archive.folder import TableFolder, names_in
+from trizone.cluster.archive.folder import TableFolder, in_order, names_in
 from trizone.cluster.archive.keys import Unlock, without_keys
 from trizone.cluster.archive.manifest import Run, RunList, TableManifest, runs_to_merge, with_first_keys
 from trizone.cluster.archive.names import Retired
@@ -53,7 +54,7 @@ def _essence(manifest: TableManifest) -> object:
     """Return the manifest's contents for a comparison, without what changes while the table is idle."""
     marks = {partition: cursor.mark for partition, cursor in manifest.cursors.items()}
     states = manifest.recovery_since, manifest.inherited, manifest.miscounted, manifest.keys, manifest.timeline
-    return manifest.runs, manifest.lists, marks, states
+    return manifest.runs, manifest.snapshots, manifest.older, marks, states
 
 
 class TableWriter:
@@ -72,6 +73,8 @@ class TableWriter:
         self.is_open = False
         self.lacks_room = False
         """Whether the last inherited object had to wait for space."""
+        self.uploading: dict[str, Run] = {}
+        """The runs that `put_run` is writing, by name. A snapshot's tasks do that beside the sweep."""
         self._now_ms = now_ms
 
     async def open(self) -> None:
@@ -113,14 +116,17 @@ class TableWriter:
         if superseded and self.claim.wrote(superseded):
             await self.claim.store.delete(self.folder.manifests + superseded)
 
-    async def use_keys(self, keys: TableKeys, *, is_inheriting: bool) -> None:
-        """Encrypt new runs with `keys`. A cluster that is rolled back to before these keys inherits no such run."""
+    async def use_keys(self, keys: TableKeys, *, expects_plain: bool) -> None:
+        """Encrypt new runs with `keys`. A cluster that is rolled back to before these keys inherits no such run.
+
+        `expects_plain` says that unencrypted objects may still arrive.
+        """
         await self.claim.renew()
         if self.saved.keys is not None:
             await self.save(replace(self.saved, keys=keys))
         else:
             # The first keys. Names sort by age, so a fresh name marks the end of the unencrypted objects, if any.
-            has_objects = is_inheriting or await names_in(self.claim.store, self.folder.data, names.OBJECT)
+            has_objects = expects_plain or await names_in(self.claim.store, self.folder.data, names.OBJECT)
             await self.save(with_first_keys(self.saved, keys, self.claim.next_name() if has_objects else ""))
 
     @property
@@ -219,7 +225,11 @@ class TableWriter:
         """Upload a run."""
         cipher = await self.folder.cipher(self.saved.keys)
         run, data = builder.finish(self.claim.next_name(), cipher)
-        await self.claim.put(self.folder.data + run.name, data)
+        self.uploading[run.name] = run
+        try:
+            await self.claim.put(self.folder.data + run.name, data)
+        finally:
+            del self.uploading[run.name]
         return run
 
     async def put_changes(self, rows: list[ChangeRow], level: int = 0) -> Run:
@@ -236,6 +246,10 @@ class TableWriter:
         name = self.claim.next_name()
         await self.claim.put(self.folder.data + name, encode_document(runs))
         return RunList(name, sum(run.size for run in runs), sum(run.raw_size for run in runs), first, last)
+
+    async def put_lists(self, lists: Sequence[Sequence[Run]], time: int) -> list[RunList]:
+        """Upload several lists of runs, a few at once."""
+        return [each async for each in in_order([partial(self.put_list, runs, time, time) for runs in lists])]
 
     async def compacted(self, manifest: TableManifest) -> TableManifest:
         """Merge small runs and move old ones into lists. Return the resulting manifest, which is not saved yet."""

@@ -191,6 +191,12 @@ class View:
                     found[partition] = leader
         return found
 
+    def leader_node(self, partition: Partition) -> int:
+        """Return the node that reports leading the partition with the highest epoch, or 0 if none does."""
+        nodes = (self.nodes[place.node] for place in partition.replicas if place.node in self.nodes)
+        leaders = (seen.leads[partition.id] for seen in nodes if partition.id in seen.leads)
+        return max(((leader.epoch, leader.node) for leader in leaders), default=(0, 0))[1]
+
     def follows(self, node: int, partition: int) -> bool:
         """Return whether the node reports a replica of the partition that does not lead."""
         seen = self.nodes.get(node)

@@ -82,6 +82,7 @@ class ArchiveFeeds:
         if request.items_from:
             rows = item_slice(hosted.store, request.items_from, self._share.step_size(SLICE_BYTES))
             rows.busy, rows.source = self._level.slows(NodeJob.BACKUPS), source_of(hosted)
+            rows.position = applied.position
             self.copies.use(hosted).note_read()
         elif request.verify:
             rows = storage_pb2.ArchiveRows(busy=self._level.slows(NodeJob.BACKUPS), source=source_of(hosted))
@@ -184,7 +185,7 @@ class ArchiveFeed(Feed):
         position, since = self._awaited
         if position <= self.confirmed:
             self._awaited = (applied, now)
-            self.close()
+            self._forget_backlog()
         elif now - since > STALLED_S:
             if not has_change(hosted.store, self.confirmed, position):
                 self._awaited = (applied, now)
@@ -217,5 +218,8 @@ class ArchiveFeed(Feed):
     def close(self) -> None:
         """Forget the backlog's size, and the reads of a snapshot that can no longer be finished here."""
         self._feeds.copies.forget(self.hosted)
+        self._forget_backlog()
+
+    def _forget_backlog(self) -> None:
         self._measured.clear()
         self._feeds.backlogs.pop(self, None)

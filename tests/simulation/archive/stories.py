@@ -22,12 +22,12 @@ from trizone.cluster.timekeeping.keeper import CHECK_INTERVAL_S
 DAY_S = 86_400
 
 
-def run(story, *, encrypted=False, auto_admins=1, **admin_settings):
+def run(story, *, encrypted=False, auto_admins=1, zones=(1, 1, 1), partitions=2, **admin_settings):
     """Give the story a cluster with a table that has items."""
 
     async def whole():
         world = Histories(4, encrypted=encrypted)
-        world.shape, world.store.delay_s = Shape(auto_admins=auto_admins, settings=world.shape.settings), 0
+        world.shape, world.store.delay_s = Shape(zones, partitions, auto_admins, settings=world.shape.settings), 0
         copy = ClusterCopy(world, "only")
         for admin in copy.cluster.auto_admins:
             admin._settings = replace(admin._settings, **admin_settings)

@@ -7,7 +7,7 @@ import pytest
 
 from tests.simulation.archive.stories import run
 from tests.simulation.checkers.restores import table_request
-from trizone.autoadmin.archive import snapshot
+from trizone.autoadmin.archive import snapshot_part
 from trizone.autoadmin.archive.service import FLUSH_S
 from trizone.cluster.archive.records import BACKUPS
 from trizone.storagenode.state.changes import archive_reads
@@ -15,7 +15,7 @@ from trizone.storagenode.state.changes import archive_reads
 
 @pytest.mark.extended
 def test_backups_begin_although_their_first_run_takes_longer_than_a_request_may():
-    async def slow_read(*arguments, read=snapshot.read_items, **options):
+    async def slow_read(*arguments, read=snapshot_part.read_items, **options):
         await asyncio.sleep(FLUSH_S / 6)
         return await read(*arguments, **options)
 
@@ -27,7 +27,7 @@ def test_backups_begin_although_their_first_run_takes_longer_than_a_request_may(
         puts = [{"PutRequest": {"Item": {"id": {"S": str(number)}}}} for number in range(12)]
         await copy.expect(lambda: copy.topology.table_named("slow").status == "ACTIVE", "create the table")
         await copy.call("BatchWriteItem", RequestItems={"slow": puts})
-        with patch.object(snapshot, "read_items", slow_read), patch.object(archive_reads, "SLICE_ITEMS", 1):
+        with patch.object(snapshot_part, "read_items", slow_read), patch.object(archive_reads, "SLICE_ITEMS", 1):
             for name in ("first", "second"):
                 reply = await copy.client.call_once("CreateBackup", {"TableName": "slow", "BackupName": name})
                 assert not reply.error

@@ -72,6 +72,15 @@ class TableSnapshot(RunList, frozen=True):
     until: int = FOREVER
 
 
+class UnfinishedSnapshot(msgspec.Struct, frozen=True):
+    """A snapshot that has been read since `first`, and the runs of its parts. Nothing is restored from it."""
+
+    first: int
+    lists: tuple[RunList, ...]
+    parts: bytes
+    """How far each list's part has come, in MessagePack. It is sealed if the manifest has keys."""
+
+
 class Contents(msgspec.Struct, frozen=True, omit_defaults=True):
     """The runs that restore a table at `time`: a snapshot's, and those with the changes of `period`."""
 
@@ -161,6 +170,8 @@ class TableManifest(msgspec.Struct, frozen=True, omit_defaults=True):
     """The progress of the read-back that is under way."""
     scrubbed_from: str = ""
     """The scrub that is under way has verified the runs from this name on."""
+    unfinished: UnfinishedSnapshot | None = None
+    """The snapshot that the next leader goes on with. The changes have no gap since it began."""
 
     @property
     def times(self) -> Timeline:
@@ -170,7 +181,7 @@ class TableManifest(msgspec.Struct, frozen=True, omit_defaults=True):
     @property
     def lists(self) -> tuple[RunList, ...]:
         """The objects that name its other runs."""
-        return (*self.snapshots, *self.older)
+        return (*self.snapshots, *self.older, *(self.unfinished.lists if self.unfinished else ()))
 
     @property
     def through(self) -> int:
@@ -261,7 +272,7 @@ def _last_time_before_jump(manifest: TableManifest, calendar_time: int) -> int:
 
 def with_snapshot(manifest: TableManifest, snapshot: TableSnapshot) -> TableManifest:
     """Add a snapshot, which takes over from the one before it."""
-    return replace(manifest, snapshots=(*_ended(manifest.snapshots, snapshot.first), snapshot))
+    return replace(manifest, snapshots=(*_ended(manifest.snapshots, snapshot.first), snapshot), unfinished=None)
 
 
 def with_first_keys(manifest: TableManifest, keys: TableKeys, plain_below: str) -> TableManifest:
@@ -270,13 +281,13 @@ def with_first_keys(manifest: TableManifest, keys: TableKeys, plain_below: str) 
     Its plain snapshot is replaced as a damaged one is, so that it leaves the recovery window in time.
     """
     since = manifest.clock and manifest.clock + 1  # 0 if nothing is archived yet
-    return replace(manifest, keys=keys, sealed_since=since, damaged_at=since, plain_below=plain_below)
+    return replace(manifest, keys=keys, sealed_since=since, damaged_at=since, plain_below=plain_below, unfinished=None)
 
 
 def closed(manifest: TableManifest, until: int = 0) -> TableManifest:
     """The manifest once it no longer follows the table. Its last time is `until`, or else `through`."""
     snapshots = _ended(manifest.snapshots, until or manifest.through)
-    return replace(manifest, snapshots=snapshots, cursors={}, recovery_since=0)
+    return replace(manifest, snapshots=snapshots, cursors={}, recovery_since=0, unfinished=None)
 
 
 def _ended(snapshots: Sequence[TableSnapshot], time: int) -> tuple[TableSnapshot, ...]:
@@ -291,6 +302,8 @@ def pruned(manifest: TableManifest, wanted: Sequence[Period]) -> TableManifest:
     needed = [Period(each.first + 1, max(each.last, each.until)) for each in snapshots]
     if manifest.cursors and not manifest.is_current:  # it follows the table, and the snapshot is still to come
         needed.append(Period(manifest.origin, FOREVER))
+    if manifest.unfinished is not None:
+        needed.append(Period(manifest.unfinished.first + 1, FOREVER))
     needed_until = _reach(needed)
     older = tuple(each for each in manifest.older if needed_until(each.last) >= each.first)
     runs = tuple(run for run in manifest.runs if needed_until(run.last) >= run.first)

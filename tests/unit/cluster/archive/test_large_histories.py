@@ -11,11 +11,11 @@ import pytest
 from tests.support.builders.router import unhindered_steps
 from tests.support.simulated.objects import MemoryObjectStore
 from tests.support.simulated.virtual_loop import run_virtual
-from trizone.autoadmin.archive.snapshot import SnapshotCopy
+from trizone.autoadmin.archive.snapshot_part import PartCopy, CopiedKeys
 from trizone.cluster.archive import history
 from trizone.cluster.archive.encoding import ArchiveDamagedError, RunBuilder
 from trizone.cluster.archive.folder import TableFolder
-from trizone.cluster.archive.manifest import Contents, TableManifest
+from trizone.cluster.archive.manifest import Contents
 from trizone.cluster.archive.periods import Period
 from trizone.cluster.key_range import ALL_KEYS
 from trizone.cluster.wire.storage_pb2 import ArchiveRows, Reply, StatisticsReply
@@ -131,11 +131,11 @@ def test_a_snapshot_verifies_a_partition_once_and_more_often_where_leaders_chang
     async def copy():
         partition = SimpleNamespace(id=1, low=ALL_KEYS.low, high=ALL_KEYS.high)
         topology = SimpleNamespace(partition_for=lambda *_: partition, live_table=lambda _: SimpleNamespace(id=1))
-        writer = SimpleNamespace(saved=TableManifest(), folder=SimpleNamespace(table=1), put_run=ignore)
         calls, share = SimpleNamespace(topology=topology, call=answer), unhindered_steps().share
-        snapshot = SnapshotCopy(writer, SimpleNamespace(calls=calls, pace_backup=ignore, share=share))
-        while not snapshot.is_read:
-            await snapshot.step(lambda: False)
+        shared = SimpleNamespace(calls=calls, pace_backup=ignore, share=share)
+        part = PartCopy(1, shared, CopiedKeys.at(ALL_KEYS.low), ALL_KEYS.high, [])
+        while not part.is_read:
+            await part.step(ignore)
 
     monkeypatch.setattr("trizone.cluster.archive.manifest.RUN_BYTES", 200)
     run_virtual(copy())
