@@ -20,7 +20,7 @@ from msgspec.structs import astuple
 
 from trizone.autoadmin.archive.context import ArchiverContext
 from trizone.autoadmin.archive.node_turns import NodeTurns
-from trizone.autoadmin.archive.snapshot_part import PartCopy, CopiedKeys
+from trizone.autoadmin.archive.snapshot_part import CopiedKeys, PartCopy
 from trizone.autoadmin.archive.snapshot_record import PartState, SnapshotRecord
 from trizone.autoadmin.archive.writer import TableWriter
 from trizone.cluster.archive import manifest as manifests

@@ -14,7 +14,7 @@ from typing import Final, NamedTuple
 import msgspec
 from msgspec.structs import replace
 
-from trizone.autoadmin.archive.snapshot_part import PartCopy, CopiedKeys
+from trizone.autoadmin.archive.snapshot_part import CopiedKeys, PartCopy
 from trizone.autoadmin.archive.writer import TableWriter
 from trizone.cluster.archive.encoding import ArchiveDamagedError, ArchiveKeyError
 from trizone.cluster.archive.manifest import Run, RunList, UnfinishedSnapshot

@@ -61,6 +61,10 @@ class ServerCluster:
     def node_pids(self) -> list[int]:
         return [self._processes[node].pid for node in self.nodes]
 
+    @property
+    def admin_pid(self) -> int:
+        return self._processes[ADMIN].pid
+
     @contextmanager
     def running(self, node_settings: Mapping[str, object], memory_mib: int = 0, late: str = "") -> Iterator[None]:
         """Start all processes, wait until every partition serves, and kill them at the end. None is a default.

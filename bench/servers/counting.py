@@ -34,6 +34,7 @@ class NodeCounters:
         self.cluster.require_alive()
         pids = self.cluster.node_pids
         processes = {"cpu_s": cpu_seconds(pids), "loop_faults": sum(major_faults(pid, thread=pid) for pid in pids)}
+        processes["admin_cpu_s"] = cpu_seconds([self.cluster.admin_pid])
         return _difference(self._volume_counts(), self._before_start) | processes
 
     @contextmanager

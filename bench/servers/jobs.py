@@ -85,7 +85,7 @@ def _backup(_: ServerCluster, count: int) -> Progress:
     def status() -> Any:
         return _call("DescribeBackup", BackupArn=arn)["BackupDescription"]["BackupDetails"]["BackupStatus"]
 
-    yield from _waiting(lambda: status() != "CREATING")
+    yield from _waiting(lambda: status() != "CREATING", POLL_S / 5)
     if status() != "AVAILABLE":
         sys.exit("The backup failed.")
     yield count
@@ -165,10 +165,10 @@ def _expiry(cluster: ServerCluster, count: int) -> Progress:
     yield count
 
 
-def _waiting(is_done: Callable[[], bool]) -> Progress:
+def _waiting(is_done: Callable[[], bool], poll_s: float = POLL_S) -> Progress:
     while not is_done():
         yield 0
-        time.sleep(POLL_S)
+        time.sleep(poll_s)
 
 
 def _table(name: str) -> Any:

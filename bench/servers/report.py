@@ -36,6 +36,8 @@ COST = {
     "writes_per_item": "writes/item",
     "written_kb_per_item": "KB written/item",
     "cpu_us_per_item": "CPU µs/item",
+    "cpu_s_per_gb": "nodes' CPU s/GB",
+    "admin_cpu_s_per_gb": "auto-admin's CPU s/GB",
     "faults_per_second": "faults/s",
     "read_mb_per_second": "MB read/s",
     "kb_per_read": "KB/read",
@@ -76,6 +78,7 @@ def job_figures(
     figures = _figures(used, items, light) | ({"job_seconds": used["seconds"]} if is_finished else {"unfinished": 1})
     if megabytes := items * item_bytes / 1e6:
         figures |= {"item_mb_per_second": megabytes / used["seconds"], "reads_per_item_mb": used["reads"] / megabytes}
+        figures |= {f"{name}_per_gb": 1e3 * used[name] / megabytes for name in ("cpu_s", "admin_cpu_s") if name in used}
     if puts:
         figures["p99_ms"] = 1e3 * Measured([each.seconds for each in puts]).percentile(0.99)
         figures["failures"] = sum(each.has_failed for each in puts)

@@ -11,7 +11,7 @@ import pytest
 from tests.support.builders.router import unhindered_steps
 from tests.support.simulated.objects import MemoryObjectStore
 from tests.support.simulated.virtual_loop import run_virtual
-from trizone.autoadmin.archive.snapshot_part import PartCopy, CopiedKeys
+from trizone.autoadmin.archive.snapshot_part import CopiedKeys, PartCopy
 from trizone.cluster.archive import history
 from trizone.cluster.archive.encoding import ArchiveDamagedError, RunBuilder
 from trizone.cluster.archive.folder import TableFolder
