@@ -11,6 +11,7 @@ from trizone.autoadmin.fault_controller import FaultController
 from trizone.autoadmin.service import AutoAdmin
 from trizone.cluster.catalog.splits import SPLIT_CAUSES, split_summary
 from trizone.cluster.catalog.topology import PartitionState
+from trizone.cluster.wire import admin_pb2
 
 
 class AutoAdminMetrics(Collector):
@@ -69,9 +70,12 @@ class AutoAdminMetrics(Collector):
             yield _gauge("archive_damaged_objects", "Its objects that failed their checks.", archive.damaged)
             yield _gauge("archive_problems", "Its problems that the status shows.", len(archive.problems))
             if archive.HasField("backup_age_s"):
-                yield _gauge("backup_age_seconds", "The age of the newest scheduled backup.", archive.backup_age_s)
+                yield _gauge(
+                    "backup_age_seconds", "The age of the oldest table's scheduled backup.", archive.backup_age_s
+                )
             if archive.backup_max_age_s:
                 yield _gauge("backup_max_age_seconds", "The age at which it is overdue.", archive.backup_max_age_s)
+            yield from _backups(archive)
 
     def _nodes(self) -> GaugeMetricFamily:
         """Return whether each storage node is heard.
@@ -165,6 +169,26 @@ class FaultMetrics(Collector):
         faults = self._controller.recent_faults()
         for labels in {(each.kind, each.node or each.zone or each.process or each.table or "") for each in faults}:
             family.add_metric(labels, 1)
+        yield family
+
+
+def _backups(archive: admin_pb2.ArchiveStatus) -> Iterable[GaugeMetricFamily]:
+    """The backups' use of the catalog, and the tables that the newest scheduled backup lacks."""
+    if archive.backup_records_bytes:
+        yield _gauge("catalog_backups_bytes", "What backups take of the catalog.", archive.backup_records_bytes)
+        yield _gauge("catalog_backups_quota_bytes", "What backups may take of the catalog.", archive.backup_quota_bytes)
+    partial = archive.partial_backup
+    if archive.HasField("backup_age_s"):
+        yield _gauge("backup_tables_lacking", "Tables that the newest scheduled backup lacks.", partial.tables)
+    if partial.tables:
+        yield _gauge("backup_partial_age_seconds", "The age of the newest scheduled backup, if partial.", partial.age_s)
+        family = GaugeMetricFamily(
+            "trizone_autoadmin_backup_table_age_seconds",
+            "The age of the last good backup of a table that it lacks, for the oldest of those.",
+            labels=("table",),
+        )
+        for table, age_s in sorted(partial.table_ages_s.items()):
+            family.add_metric((table,), age_s)
         yield family
 
 

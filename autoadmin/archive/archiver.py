@@ -92,6 +92,11 @@ class Archiver:
         self._began = context.clock.boottime()
         self.tables: dict[int, TableArchiver] = {}
 
+    @property
+    def has_claim(self) -> bool:
+        """Whether it has claimed the catalog's folder, and found no sign of a rollback or a copy there."""
+        return self._is_claimed and self._claim is not None and not self._claim.divergence
+
     def wake(self) -> None:
         """Look for new tables now."""
         self._woken.set()

@@ -11,6 +11,7 @@ import contextlib
 from collections.abc import AsyncIterator, Awaitable, Callable
 from typing import Final
 
+from trizone.autoadmin.archive.activity import Activity
 from trizone.autoadmin.archive.ages import Ages
 from trizone.autoadmin.archive.needs import Needs
 from trizone.autoadmin.archive.node_turns import NodeTurns
@@ -147,8 +148,9 @@ class ArchiverContext:
 
         By default, snapshots and backups thus run at full speed while they disturb no client.
         """
-        if busy or self.settings.archive_limits_idle:
-            await self.pace(size, busy=busy)
+        with Activity.working():
+            if busy or self.settings.archive_limits_idle:
+                await self.pace(size, busy=busy)
 
     def book_upload(self, lag_s: float) -> float:
         """Reserve a time for one small upload, and return the seconds until then. A second's worth may go at once.

@@ -116,7 +116,7 @@ async def inherit_cluster_backups(claim: FolderClaim, topology: Topology) -> Non
         with contextlib.suppress(ArchiveDamagedError, NoSuchKeyError):
             data = await store.get(key)
             copy = await _without_blocking(partial(decode_document, key, data, CatalogCopy), len(data))
-            if copy.root in parents and copy.table_backups and backups >= set(copy.table_backups.values()):
+            if copy.root in parents and copy.table_backups and backups >= set(copy.saved.values()):
                 moved = {
                     backup_id: replace(backup, source=replace(backup.source, root=claim.root))
                     for backup_id, backup in copy.backups.items()

@@ -3,8 +3,8 @@
 Every member of auto-admin has an `ArchiveService`. On the leader, it:
 
 - runs an `Archiver` (archiver.py), which does the writing;
-- answers the call Admin/Archive, which asks for a table's recovery window, or is a *probe*: the caller has written an
-  object to its archive, and the leader looks for it in its own, to check that they share one;
+- answers the call Admin/Archive, which asks for a table's recovery window or for the activity of backups, or is a
+  *probe*: the caller has written an object to its archive, and the leader looks for it in its own;
 - holds up DeleteTable until the table's *system backup*, the one taken at its deletion, is possible;
 - reports the archive's status.
 
@@ -20,12 +20,14 @@ import contextlib
 import itertools
 from collections.abc import Iterable, Iterator
 from functools import partial
+from math import inf
 from typing import Final
 
 import msgspec
 
 from trizone.autoadmin.adoption import Adoption
 from trizone.autoadmin.archive.archiver import Archiver
+from trizone.autoadmin.archive.backup_status import add_backup_status
 from trizone.autoadmin.archive.context import ArchiverContext, lock_reason, table_cipher
 from trizone.autoadmin.archive.needs import (
     Cut,
@@ -39,7 +41,6 @@ from trizone.autoadmin.archive.table_archiver import TableArchiver
 from trizone.autoadmin.catalog.changes import Catalog, CatalogChange
 from trizone.autoadmin.consensus.member import NotLeader
 from trizone.autoadmin.executor import Control, Make
-from trizone.cluster.archive.backup_schedule import BACKUP_SCHEDULES
 from trizone.cluster.archive.later_states import ArchivedState, archived_states
 from trizone.cluster.archive.manifest import TableManifest
 from trizone.cluster.archive.records import OWN, ROOTS, ArchiveRoot
@@ -189,7 +190,7 @@ class ArchiveService:
             calls.abandon()
 
     async def answer(self, message: bytes) -> bytes:
-        """Answer Admin/Archive: a probe, or a request for a recovery window. Raises NotLeader and LeadershipLost."""
+        """Answer Admin/Archive: a probe, or a request for activity or a window. Raises NotLeader and LeadershipLost."""
         request = admin_pb2.ArchiveRequest.FromString(message)
         try:
             if request.cluster_id != self._settings.cluster_id:
@@ -197,11 +198,30 @@ class ArchiveService:
             self._adoption.check()
             if request.probe:
                 reply = await self._probe(request)
+            elif request.asks_activity:
+                reply = admin_pb2.ArchiveReply(activity=await self._activity(request.watched))
             else:
                 reply = await self._window(request.table)
         except ApiError as error:
             reply = admin_pb2.ArchiveReply(error_type=error.type, error_message=error.message)
         return reply.SerializeToString()
+
+    async def _activity(self, tables: Iterable[int]) -> admin_pb2.BackupActivity:
+        """Start archiving the tables of new backups at once, and report whether each one's backup moves."""
+        await self._control.change(self._with_readers)
+        report = admin_pb2.BackupActivity(has_claim=self._archiver is not None and self._archiver.has_claim)
+        if self._archiver is not None:
+            self._archiver.wake()
+        for table in tables:
+            archiver = self._table_archiver(table)
+            if problem := self._problem_of(table):  # a step that fails again and again is no progress
+                report.problems[table] = problem
+            elif archiver is not None:
+                if (idle_s := archiver.activity.idle_s) < inf:
+                    report.idle_s[table] = idle_s
+                if problem := next(archiver.problems(), ""):
+                    report.problems[table] = problem
+        return report
 
     async def _window(self, table: int) -> admin_pb2.ArchiveReply:
         """Flush the table, and return the earliest and latest times to which it can be restored."""
@@ -342,9 +362,7 @@ class ArchiveService:
         if (root := _own_folder(self._control.topology)) is not None:
             status.history = root.name
             status.forked_from = root.fork.parents[0] if root.fork else ""
-        if (schedule := BACKUP_SCHEDULES.get(self._control.topology.records, OWN)) and schedule.since:
-            status.backup_age_s = schedule.age_s(self._clock.wall())
-            status.backup_max_age_s = schedule.max_age_s
+        add_backup_status(status, self._control.topology, self._clock.wall())
         if self._ring is not None:
             status.plain_tables.extend(self._plain_tables())
         if (archiver := self._archiver) is not None:

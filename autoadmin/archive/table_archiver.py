@@ -25,6 +25,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from trizone.autoadmin.archive.activity import Activity
 from trizone.autoadmin.archive.ages import latest_possible_ms
 from trizone.autoadmin.archive.backups import BackupKeeper
 from trizone.autoadmin.archive.changes import ChangeCopy, GapError, SetBackError
@@ -88,6 +89,7 @@ class TableArchiver:
         self._is_finished = False
         self._must_verify = False
         self.problem = ""
+        self.activity = Activity(context.clock)
         self.through = int(context.clock.wall() * 1000)
         """The archive has all changes up to this time. It is ahead of the manifest while the table is idle."""
 
@@ -178,6 +180,7 @@ class TableArchiver:
 
     async def run(self) -> None:
         """Work until nothing needs the table any more and its folder is deleted, or until the history forks."""
+        self.activity.adopt_task()
         try:
             while not (self._is_finished or self._writer.claim.divergence):
                 await self._attempt()
@@ -203,6 +206,8 @@ class TableArchiver:
             return
         self.problem = self._snapshot.problem if self._snapshot else ""
         self._has_logged_failure &= bool(self.problem)
+        if self._backups.is_busy:
+            self.activity.note()
         if not (self._upkeep.is_busy or self._backups.is_busy or self._is_finished):
             await wait_at_most(self._woken, max(0.001, self._next_copy_at - self._context.clock.boottime()))
 

@@ -1,50 +1,96 @@
 """Keeps the catalog small enough to travel in one message, as it does to every process that starts. Pure.
 
-A message holds 32 MiB. Only thousands of tables with large policies and many tags come near that.
+Two shares have a limit each: the records of backups, and the *definitions*, which are all the rest. A message holds 64
+MiB, and so both with their reserves. Release 0.6.0 takes only 32 MiB, so until it is gone they share one limit.
 """
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 
+from trizone.cluster.archive.backup_schedule import BACKUP_SCHEDULES
+from trizone.cluster.archive.records import BACKUPS, DELETED_BACKUPS
 from trizone.cluster.catalog.record_map import totals
-from trizone.cluster.catalog.records import CatalogRecord, each_record, find_record
+from trizone.cluster.catalog.records import CatalogRecord, find_record
 from trizone.cluster.catalog.topology import CatalogTable, CatalogUpdate, CatalogUser, Topology
+from trizone.cluster.features import Feature
 from trizone.dynamo.access.user import encode_user
 from trizone.dynamo.errors import limit_exceeded
 from trizone.dynamo.table import encode_table
 
 CATALOG_BYTES_MAX = 24 << 20
+"""The limit of either share."""
 SMALL_GROWTH_BYTES, RESERVE_BYTES = 128, 4 << 20
 """A small change may use a reserve above the limit, since the steps that delete a global table add a few bytes."""
 PARTITION_BYTES = 400
 """An estimate for a partition's record and, in a status reply, the reports of its replicas."""
 _FRAMING_BYTES = 32
+_BACKUP_KINDS = BACKUPS.name, DELETED_BACKUPS.name, BACKUP_SCHEDULES.name
 
 
 def check_growth(topology: Topology, update: CatalogUpdate) -> None:
-    """Raise `LimitExceededException` if `update` grows the catalog beyond the limit."""
+    """Raise `LimitExceededException` if `update` grows a share beyond its limit.
+
+    Of the backups' share, only a new backup is ever refused. So deleting one needs no room, and nor does the schedule.
+    """
     growth = sum(_size(new) - _size(topology.tables.get(new.table.id)) for new in update.tables)
     growth += sum(_size(new) - _size(topology.users.get(new.user.id)) for new in update.users)
-    growth += sum(_size(new) - _size(find_record(topology.records, new.key)) for new in update.records)
     growth += PARTITION_BYTES * sum(new.id not in topology.partitions for new in update.partitions)
+    backups_growth = 0
+    for new in update.records:
+        kind, old = new.key.partition("/")[0], find_record(topology.records, new.key)
+        if kind not in _BACKUP_KINDS:
+            growth += _size(new) - _size(old)
+        elif kind == BACKUPS.name and old is None:
+            backups_growth += _size(new)
+    if backups_growth and backups_bytes(topology) + backups_growth > (quota := backups_quota(topology)):
+        raise limit_exceeded(
+            f"Backups have used up their {quota / (1 << 20):.3g} MiB of the catalog: delete backups, or run "
+            "trizone cluster backup with a lower --keep"
+        )
     limit = CATALOG_BYTES_MAX + (RESERVE_BYTES if growth <= SMALL_GROWTH_BYTES else 0)
-    if growth > 0 and _total(topology) + growth > limit:
+    if growth > 0 and _charged_to_definitions(topology) + growth > limit:
+        backups = "" if topology.enabled(Feature.BACKUP_QUOTA) else "backups, "
         raise limit_exceeded(
             f"The definitions of all tables and users may take {CATALOG_BYTES_MAX >> 20} MiB: "
-            "delete tables, tags or policies first"
+            f"delete {backups}tables, tags or policies first"
         )
 
 
 def has_room(topology: Topology) -> bool:
-    """Whether the catalog is below the limit."""
-    return _total(topology) < CATALOG_BYTES_MAX
+    """Whether the definitions are below their limit."""
+    return _charged_to_definitions(topology) < CATALOG_BYTES_MAX
+
+
+def backups_bytes(topology: Topology) -> int:
+    """Return how much of their quota the backups use."""
+    return _records_bytes(topology, [BACKUPS.name])
+
+
+def backups_quota(topology: Topology) -> int:
+    """Return the size up to which new backups are accepted."""
+    if topology.enabled(Feature.BACKUP_QUOTA):
+        return CATALOG_BYTES_MAX
+    return max(0, CATALOG_BYTES_MAX - _total(topology) + backups_bytes(topology))
+
+
+def _charged_to_definitions(topology: Topology) -> int:
+    """Return the definitions' size, and what the backups take beyond their share.
+
+    The system backup of a deleted table is never refused. Only a limit on new tables bounds those in the end.
+    """
+    share = CATALOG_BYTES_MAX + 2 * RESERVE_BYTES if topology.enabled(Feature.BACKUP_QUOTA) else 0
+    return _total(topology) - min(_records_bytes(topology, _BACKUP_KINDS), share)
 
 
 def _total(topology: Topology) -> int:
     kinds: tuple[Mapping[int, CatalogTable | CatalogUser], ...] = topology.tables, topology.tombstones, topology.users
     definitions = sum(totals(records, _sizes).total() for records in kinds)
-    return definitions + sum(map(_size, each_record(topology.records))) + PARTITION_BYTES * len(topology.partitions)
+    return definitions + _records_bytes(topology, topology.records) + PARTITION_BYTES * len(topology.partitions)
+
+
+def _records_bytes(topology: Topology, kinds: Iterable[str]) -> int:
+    return sum(sum(map(_size, topology.records.get(kind, {}).values())) for kind in kinds)
 
 
 def _sizes(record: CatalogTable | CatalogUser) -> list[tuple[str, int]]:

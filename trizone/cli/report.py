@@ -61,6 +61,8 @@ _OPTIONAL_JSON_FIELDS = (
     "ambiguous_policies",
     "archive",
     "scheduled_backup",
+    "partial_backup",
+    "backup_quota",
     "upgrade_held",
     "encryption",
     "sealed_partitions",

@@ -188,6 +188,9 @@ class Feature(IntEnum):
     RESUMED_BACKUPS = 51
     """A table's manifest records how far a snapshot, a backup's read-back and the scrub have come."""
 
+    BACKUP_QUOTA = 52
+    """Backups have a share of the catalog of their own, so the whole may exceed an older process's largest message."""
+
 
 SUPPORTED_LEVEL = int(max(Feature))
 """The highest level that this version can read."""

@@ -80,8 +80,8 @@ class BackupReader:
         # Clusters may share an archive. `each.root` is the folder that holds a backup, and `archive.history` is this
         # cluster's folder. If that is unknown, the backups of all folders are shown.
         found = [
-            ClusterBackup(each.name, each.copy.time, frozenset(each.copy.table_backups.values()), len(each.copy.stacks))
+            ClusterBackup(each.name, copy.time, frozenset(copy.saved.values()), len(copy.stacks), len(copy.lacks))
             for each in files
-            if each.copy is not None and (archive is None or archive.history in ("", each.root))
+            if (copy := each.copy) is not None and (archive is None or archive.history in ("", each.root))
         ]
         return sorted(found, key=lambda each: -each.time)

@@ -1092,9 +1092,64 @@ tests:
       - { series: 'trizone_autoadmin_info{instance="a2:9090",region="without-limit"}', values: "1x20" }
       - { series: 'trizone_autoadmin_backup_age_seconds{instance="a2:9090"}', values: "900000x20" }
       - { series: 'trizone_autoadmin_info{instance="a3:9090",region="without-schedule"}', values: "1x20" }
+      - { series: 'trizone_autoadmin_info{instance="a4:9090",region="partial"}', values: "1x20" }
+      - { series: 'trizone_autoadmin_backup_age_seconds{instance="a4:9090"}', values: "900000x20" }
+      - { series: 'trizone_autoadmin_backup_partial_age_seconds{instance="a4:9090"}', values: "86400x20" }
+      - { series: 'trizone_autoadmin_backup_max_age_seconds{instance="a4:9090"}', values: "93600x20" }
     alert_rule_test:
       - eval_time: 15m
         alertname: TrizoneBackupOverdue
+        exp_alerts: []
+  - name: TrizoneTableBackupOverdue fires
+    interval: 1m
+    external_labels: { runbook: "https://docs.example.com/runbook" }
+    input_series:
+      - { series: 'trizone_autoadmin_info{instance="a1:9090",region="us-east-1"}', values: "1x20" }
+      - { series: 'trizone_autoadmin_backup_max_age_seconds{instance="a1:9090"}', values: "93600x20" }
+      - { series: 'trizone_autoadmin_backup_table_age_seconds{instance="a1:9090",table="carts"}', values: "86400+60x20" }
+      - { series: 'trizone_autoadmin_backup_table_age_seconds{instance="a1:9090",table="orders"}', values: "93600+60x20" }
+    alert_rule_test:
+      - eval_time: 15m
+        alertname: TrizoneTableBackupOverdue
+        exp_alerts:
+          - exp_labels: { severity: ticket, region: us-east-1, table: orders }
+            exp_annotations:
+              summary: "us-east-1: No backup of orders for 1d 2h 15m 0s"
+              runbook_url: https://docs.example.com/runbook#trizonetablebackupoverdue
+  - name: TrizoneTableBackupOverdue stays silent
+    interval: 1m
+    input_series:
+      - { series: 'trizone_autoadmin_info{instance="a1:9090",region="us-east-1"}', values: "1x20" }
+      - { series: 'trizone_autoadmin_backup_max_age_seconds{instance="a1:9090"}', values: "93600x20" }
+      - { series: 'trizone_autoadmin_backup_table_age_seconds{instance="a1:9090",table="carts"}', values: "86400+60x20" }
+    alert_rule_test:
+      - eval_time: 15m
+        alertname: TrizoneTableBackupOverdue
+        exp_alerts: []
+  - name: TrizoneBackupQuotaTight fires
+    interval: 1m
+    external_labels: { runbook: "https://docs.example.com/runbook" }
+    input_series:
+      - { series: 'trizone_autoadmin_info{instance="a1:9090",region="us-east-1"}', values: "1x20" }
+      - { series: 'trizone_autoadmin_catalog_backups_bytes{instance="a1:9090"}', values: "18000x20" }
+      - { series: 'trizone_autoadmin_catalog_backups_quota_bytes{instance="a1:9090"}', values: "24000x20" }
+    alert_rule_test:
+      - eval_time: 15m
+        alertname: TrizoneBackupQuotaTight
+        exp_alerts:
+          - exp_labels: { severity: ticket, region: us-east-1 }
+            exp_annotations:
+              summary: "us-east-1: Backups use 75% of their quota in the catalog"
+              runbook_url: https://docs.example.com/runbook#trizonebackupquotatight
+  - name: TrizoneBackupQuotaTight stays silent
+    interval: 1m
+    input_series:
+      - { series: 'trizone_autoadmin_info{instance="a1:9090",region="us-east-1"}', values: "1x20" }
+      - { series: 'trizone_autoadmin_catalog_backups_bytes{instance="a1:9090"}', values: "17999x20" }
+      - { series: 'trizone_autoadmin_catalog_backups_quota_bytes{instance="a1:9090"}', values: "24000x20" }
+    alert_rule_test:
+      - eval_time: 15m
+        alertname: TrizoneBackupQuotaTight
         exp_alerts: []
   - name: TrizoneArchiveDamaged fires
     interval: 1m

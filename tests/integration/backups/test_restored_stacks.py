@@ -294,10 +294,10 @@ def test_a_drill_does_not_delete_the_backup_of_a_running_cluster_by_its_plain_na
 
 
 def test_a_backup_is_neither_overwritten_nor_deleted_in_place_of_another_of_its_name(site, monkeypatch):
-    async def overtaken(admin, keys):
+    async def overtaken(parts, *arguments):
         monkeypatch.undo()
         await backup.create_backup(cluster, "nightly")
-        return await backup._available(admin, keys)
+        return await parts.finish(*arguments)
 
     async def unreadable(_store, key):
         raise ArchiveDamagedError(key)
@@ -305,7 +305,7 @@ def test_a_backup_is_neither_overwritten_nor_deleted_in_place_of_another_of_its_
     with site.cluster("old") as client:
         cluster = connect(site.folder / "old")
         client.create_table(**table_request("orders"))
-        monkeypatch.setattr(backup, "_available", overtaken)
+        monkeypatch.setattr(backup.TableBackups, "finish", overtaken)
         assert "is taken" in site.command("cluster", "backup", "nightly", code=1)
         monkeypatch.setattr(backup, "read_catalog", unreadable)
         site.command("cluster", "backup", "failed", code=1)

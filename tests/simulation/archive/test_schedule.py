@@ -14,6 +14,7 @@ from trizone.cluster.settings import RouterSettings
 from trizone.errors import CommandError
 from trizone.operator_tools.backup import backup, scheduled
 from trizone.operator_tools.backup.scheduled import ScheduledBackup, ScheduleOptions
+from trizone.operator_tools.backup.verify import ArchiveCheck
 from trizone.toolkit.client.status_model import status_findings
 from trizone.toolkit.terminal.progress import ignore_progress
 
@@ -75,7 +76,7 @@ async def test_failed_runs_leave_nothing_and_the_backup_becomes_overdue(site):
     unreadable = patch.object(backup, "read_catalog", side_effect=StoreUnavailableError("gone"))
     with unreadable, pytest.raises(ObjectStoreError):
         await back_up(site)
-    damaged = patch.object(scheduled.ArchiveCheck, "is_restorable", AsyncMock(return_value=False))
+    damaged = patch.object(ArchiveCheck, "is_restorable", AsyncMock(return_value=False))
     with damaged, pytest.raises(CommandError, match="was damaged"):
         await back_up(site)
     assert_only(site, good)

@@ -8,20 +8,28 @@ from __future__ import annotations
 
 import argparse
 from collections import Counter
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from typing import Final
 
 from trizone.cli.report import print_json
 from trizone.errors import CommandError
-from trizone.operator_tools.backup.backup import CreatedBackup, create_backup, delete_backup, list_backups
+from trizone.operator_tools.backup.backup import (
+    CreatedBackup,
+    PartialBackupError,
+    create_backup,
+    delete_backup,
+    explain_partial,
+    list_backups,
+)
 from trizone.operator_tools.backup.copies import CatalogFile, open_archive, shown_time
+from trizone.operator_tools.backup.lacks import LackingTable
 from trizone.operator_tools.backup.listing import State
 from trizone.operator_tools.backup.restore import RestoreOptions, restore_cluster
 from trizone.operator_tools.backup.scheduled import ScheduledBackup, ScheduleOptions, end_schedule
 from trizone.toolkit.client import client_for
 from trizone.toolkit.client.cluster_client import ClusterClient
 from trizone.toolkit.terminal.progress import ProgressEvent, print_progress, print_progress_to_stderr, warn
-from trizone.toolkit.terminal.text import counted, print_table
+from trizone.toolkit.terminal.text import counted, print_table, printable
 
 _FAILURES: Final[dict[State, str]] = {
     "failed": "could not be restored",
@@ -31,6 +39,16 @@ _FAILURES: Final[dict[State, str]] = {
 
 async def run(arguments: argparse.Namespace) -> None:
     """Run either command. Raises CommandError and ClientError."""
+    try:
+        await _run(arguments)
+    except PartialBackupError as partial:
+        _print_created(partial.created)
+        for table in partial.created.lacking[1:]:  # the error explains the first
+            warn(f"Table {table.name}: {table.explanation}")
+        raise
+
+
+async def _run(arguments: argparse.Namespace) -> None:
     client = client_for(arguments)
     if arguments.action == "restore":
         options = RestoreOptions(arguments.name, arguments.time, arguments.key_file, arguments.without_keys)
@@ -44,11 +62,13 @@ async def run(arguments: argparse.Namespace) -> None:
             await end_schedule(admin)
         print("No scheduled backup is expected any more. Stop the timer or CronJob too, or its next run begins again.")
     elif arguments.list:
-        print_backups(await list_backups(client))
+        entries = await list_backups(client)
+        print_backups(entries)
+        _print_lacks(entries, await explain_partial(client, entries))
     elif arguments.delete:
         await _delete(client, arguments.delete)
     else:
-        _print_created(await create_backup(client, arguments.name))
+        _print_created(await create_backup(client, arguments.name, print_progress))
 
 
 async def _take_scheduled(client: ClusterClient, options: ScheduleOptions) -> None:
@@ -59,7 +79,7 @@ async def _take_scheduled(client: ClusterClient, options: ScheduleOptions) -> No
 
 
 def _print_created(created: CreatedBackup) -> None:
-    name, copy, warning = created
+    name, copy, warning, _ = created
     print(f"The backup {name} holds {counted(len(copy.tables), 'table')} and {counted(len(copy.users), 'user')}.")
     if copy.stacks or copy.mappings:
         print(f"It also holds {counted(len(copy.stacks), 'stack')} and {counted(len(copy.mappings), 'mapping')}.")
@@ -78,9 +98,20 @@ def print_backups(entries: Iterable[CatalogFile]) -> None:
         if copy is None:
             warn(f"{key}: skipped, because it is damaged or no backup")
         else:
-            rows.append((name, shown_time(copy.time), root, len(copy.tables), len(copy.users), len(copy.stacks)))
+            tables = f"{len(copy.tables)} of {len(copy.table_backups)}" if copy.lacks else len(copy.tables)
+            rows.append((name, shown_time(copy.time), root, tables, len(copy.users), len(copy.stacks)))
     rows.sort(key=lambda row: row[1])
     print_table(("name", "written", "cluster", "tables", "users", "stacks"), rows, if_empty="no cluster backups")
+
+
+def _print_lacks(entries: Iterable[CatalogFile], lacking: Mapping[str, list[LackingTable]]) -> None:
+    for key, name, _, copy in entries:
+        if copy is not None and (tables := lacking[key]):
+            print(f"\nThe backup {name} is partial. It lacks:")
+            for table in tables:
+                print(printable(f"  {table.name}: {table.explanation}"))
+            if more := len(copy.lacks) - len(tables):
+                print(f"  {counted(more, 'more table')}, which trizone archive verify names.")
 
 
 async def _delete(client: ClusterClient, name: str) -> None:

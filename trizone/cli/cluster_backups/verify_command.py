@@ -34,7 +34,7 @@ LOG_INTERVAL_S: Final = 5.0
 
 
 def verify_archive(arguments: argparse.Namespace) -> int:
-    """Run the command. Return 1 if anything is missing or damaged, or a key cannot be used. Raises CommandError."""
+    """Return 1 if anything is missing, damaged or partial, or a key cannot be used. Raises CommandError."""
     targets = _targets(arguments)
     read_data = arguments.read_data
     try:
@@ -116,6 +116,11 @@ def _show(report: Report, *, read_data: bool) -> None:
         print()
     for key, what in sorted(report.damage.items()):
         print(printable(f"{key}: {what}"))
+    for backup, tables in report.lacking.items():
+        for table in tables:
+            print(
+                printable(f"The backup {backup.rpartition('/')[2]} lacks the table {table.name}: {table.explanation}")
+            )
     for problem in report.key_problems:
         print(printable(problem))
     for warning in report.warnings:
@@ -123,6 +128,8 @@ def _show(report: Report, *, read_data: bool) -> None:
     lost = sum(each.restorable != "yes" for each in report.findings)
     if not report.findings:
         print("The cluster has no backups or recovery windows.")
+    elif report.lacking and not report.damage and lost == len(report.lacking):
+        print(f"No object is missing or damaged, but found {counted(lost, 'partial cluster backup')}.")
     elif not report.is_clean:
         whole = f"{lost} of {len(report.findings)} cannot be restored in full" if lost else "all can still be restored"
         print(f"Found {counted(len(report.damage), 'missing or damaged object')}; {whole}.")
@@ -161,4 +168,15 @@ def _as_json(report: Report) -> dict[str, Any]:
     }
     if report.key_problems:
         content["key_problems"] = report.key_problems
+    if report.lacking:
+        content["lacking"] = [
+            {
+                "id": backup,
+                "table": table.name,
+                "reason": table.lack.reason,
+                "last_good": table.last and {"name": table.last.name, "id": table.last_id, "time": table.last.created},
+            }
+            for backup, tables in report.lacking.items()
+            for table in tables
+        ]
     return content

@@ -2,7 +2,8 @@
 
 A *history* is one cluster's folder in the archive, and `root` is its name. There are two kinds of copies. The *latest
 state* is kept current by auto-admin, and is stored twice. A *cluster backup* has a name, and refers to a backup of each
-table. A *system backup* is made automatically when a table is deleted, and is the only kind that `expires`.
+table, unless it is *partial*. A *system backup* is made automatically when a table is deleted, and is the only kind
+that `expires`.
 """
 
 from __future__ import annotations
@@ -32,6 +33,16 @@ COPY_AGAIN_S: Final = 600.0
 """An earlier leader's late upload may replace the latest state, so even an unchanged one is written again."""
 
 
+class Lack(msgspec.Struct, frozen=True):
+    """A table that a partial backup could not save, with its id, its UUID and the time of its creation."""
+
+    table: int
+    table_id: str
+    created: float
+    reason: str
+    has_recovery: bool = False
+
+
 class CatalogCopy(msgspec.Struct, frozen=True):
     """What users have defined in a cluster. Their secret keys are encrypted."""
 
@@ -40,8 +51,11 @@ class CatalogCopy(msgspec.Struct, frozen=True):
     tables: tuple[Table, ...]
     users: tuple[User, ...]
     backups: dict[str, Backup]
-    table_backups: dict[str, str] = {}
-    """In a cluster backup, the id of each table's backup by the table's name."""
+    table_backups: dict[str, str | Lack] = {}
+    """In a cluster backup, the id of each table's backup by the table's name. A table with a `Lack` is not in `tables`.
+
+    Releases up to 0.6.0 cannot decode a `Lack` here, so they never take a partial backup for a complete one.
+    """
     region: str = ""
     mappings: tuple[EventSourceMapping, ...] = ()
     stacks: tuple[str, ...] = ()
@@ -52,6 +66,16 @@ class CatalogCopy(msgspec.Struct, frozen=True):
     """The stacks could not be copied. A cluster backup then has none, and a latest state has earlier ones."""
     version: tuple[int, int] = (0, 0)
     """In a latest state, the catalog's epoch and version. Unlike `time`, they never fall."""
+
+    @property
+    def saved(self) -> dict[str, str]:
+        """The ids of the tables' backups that this cluster backup holds, by table name."""
+        return {name: each for name, each in self.table_backups.items() if isinstance(each, str)}
+
+    @property
+    def lacks(self) -> dict[str, Lack]:
+        """The tables that this cluster backup could not save, by name."""
+        return {name: each for name, each in self.table_backups.items() if isinstance(each, Lack)}
 
     def sources_in(self, roots: tuple[str, ...]) -> dict[str, ArchivedPeriod]:
         """Return the locations of the backups that are stored in these histories, by backup id.

@@ -2,15 +2,16 @@
 
 The archiver copies tables to the *archive*, the folder or bucket with backups. There is one method, and the request's
 fields select its work. With `table`, the archiver brings that table up to date. With `probe`, it looks for an object
-that the caller has written, which proves that both have the same archive. An empty request only asks for the time.
+that the caller has written, which proves that both have the same archive. With `asks_activity`, it reports whether
+backups move. An empty request only asks for the time.
 """
 
 from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Callable
-from typing import Final
+from collections.abc import Callable, Iterable
+from typing import Final, NamedTuple
 
 import msgspec
 
@@ -33,6 +34,17 @@ PROBE_AGAIN_S: Final = 10.0
 _log = logging.getLogger(__name__)
 
 
+class BackupActivity(NamedTuple):
+    """The archiver's report on some tables, by their ids. `idle_s` has only those that work without a problem.
+
+    With `has_claim`, the folder that the catalog names is this cluster's, and not that of a cluster it was copied from.
+    """
+
+    idle_s: dict[int, float]
+    problems: dict[int, str]
+    has_claim: bool
+
+
 class ArchiveClient:
     """One process's access to the archiver."""
 
@@ -52,6 +64,17 @@ class ArchiveClient:
     async def agreed_time(self) -> float | None:
         """Return the region's time, if auto-admin knows it. Raises ApiError."""
         return (await self._call(admin_pb2.ArchiveRequest())).agreed_time or None
+
+    async def activity(self, tables: Iterable[int]) -> BackupActivity | None:
+        """Hurry the tables' new backups, and return their state; None if auto-admin is too old. Raises ApiError."""
+        reply = await self._call(admin_pb2.ArchiveRequest(asks_activity=True, watched=tables))
+        if not reply.HasField("activity"):
+            return None
+        return BackupActivity(dict(reply.activity.idle_s), dict(reply.activity.problems), reply.activity.has_claim)
+
+    async def problem(self, table: int) -> str:
+        """Return why the table cannot be archived, or "". It may take seconds. Raises ApiError."""
+        return (await self._call(admin_pb2.ArchiveRequest(table=table))).problem
 
     async def create_backup(self, table: Table, name: str, now: float, random: RandomSource) -> tuple[str, Backup]:
         """Start a backup of a moment within this call, and return its id and record. Raises ApiError."""

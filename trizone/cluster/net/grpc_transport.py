@@ -50,7 +50,7 @@ from trizone.cluster.net.transport import (
 from trizone.cluster.runtime.tasks import Tasks
 from trizone.cluster.system.sockets import has_abstract_sockets
 
-MESSAGE_BYTES_MAX = 32 << 20
+MESSAGE_BYTES_MAX = 64 << 20
 CONNECT_SECONDS = 2.0  # how long opening a stream may take
 ATTEMPT_MS = 1_000  # how long one attempt to connect may take, which gRPC calls its minimal backoff
 DELIVERY_SECONDS = 0.01  # for a reply that has arrived while the event loop was blocked

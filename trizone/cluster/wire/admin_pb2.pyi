@@ -349,7 +349,7 @@ class ClusterEvent(_message.Message):
     def __init__(self, time: _Optional[float] = ..., text: _Optional[str] = ...) -> None: ...
 
 class ArchiveStatus(_message.Message):
-    __slots__ = ("location", "size", "tables", "lag_seconds", "damaged", "problems", "history", "forked_from", "plain_tables", "backup_age_s", "backup_max_age_s", "past_events")
+    __slots__ = ("location", "size", "tables", "lag_seconds", "damaged", "problems", "history", "forked_from", "plain_tables", "backup_age_s", "backup_max_age_s", "past_events", "partial_backup", "backup_records_bytes", "backup_quota_bytes")
     class PastEventsEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -369,6 +369,9 @@ class ArchiveStatus(_message.Message):
     BACKUP_AGE_S_FIELD_NUMBER: _ClassVar[int]
     BACKUP_MAX_AGE_S_FIELD_NUMBER: _ClassVar[int]
     PAST_EVENTS_FIELD_NUMBER: _ClassVar[int]
+    PARTIAL_BACKUP_FIELD_NUMBER: _ClassVar[int]
+    BACKUP_RECORDS_BYTES_FIELD_NUMBER: _ClassVar[int]
+    BACKUP_QUOTA_BYTES_FIELD_NUMBER: _ClassVar[int]
     location: str
     size: int
     tables: int
@@ -381,22 +384,70 @@ class ArchiveStatus(_message.Message):
     backup_age_s: float
     backup_max_age_s: float
     past_events: _containers.ScalarMap[str, str]
-    def __init__(self, location: _Optional[str] = ..., size: _Optional[int] = ..., tables: _Optional[int] = ..., lag_seconds: _Optional[float] = ..., damaged: _Optional[int] = ..., problems: _Optional[_Iterable[str]] = ..., history: _Optional[str] = ..., forked_from: _Optional[str] = ..., plain_tables: _Optional[_Iterable[str]] = ..., backup_age_s: _Optional[float] = ..., backup_max_age_s: _Optional[float] = ..., past_events: _Optional[_Mapping[str, str]] = ...) -> None: ...
+    partial_backup: PartialBackup
+    backup_records_bytes: int
+    backup_quota_bytes: int
+    def __init__(self, location: _Optional[str] = ..., size: _Optional[int] = ..., tables: _Optional[int] = ..., lag_seconds: _Optional[float] = ..., damaged: _Optional[int] = ..., problems: _Optional[_Iterable[str]] = ..., history: _Optional[str] = ..., forked_from: _Optional[str] = ..., plain_tables: _Optional[_Iterable[str]] = ..., backup_age_s: _Optional[float] = ..., backup_max_age_s: _Optional[float] = ..., past_events: _Optional[_Mapping[str, str]] = ..., partial_backup: _Optional[_Union[PartialBackup, _Mapping]] = ..., backup_records_bytes: _Optional[int] = ..., backup_quota_bytes: _Optional[int] = ...) -> None: ...
+
+class PartialBackup(_message.Message):
+    __slots__ = ("age_s", "tables", "table_ages_s")
+    class TableAgesSEntry(_message.Message):
+        __slots__ = ("key", "value")
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: str
+        value: float
+        def __init__(self, key: _Optional[str] = ..., value: _Optional[float] = ...) -> None: ...
+    AGE_S_FIELD_NUMBER: _ClassVar[int]
+    TABLES_FIELD_NUMBER: _ClassVar[int]
+    TABLE_AGES_S_FIELD_NUMBER: _ClassVar[int]
+    age_s: float
+    tables: int
+    table_ages_s: _containers.ScalarMap[str, float]
+    def __init__(self, age_s: _Optional[float] = ..., tables: _Optional[int] = ..., table_ages_s: _Optional[_Mapping[str, float]] = ...) -> None: ...
 
 class ArchiveRequest(_message.Message):
-    __slots__ = ("cluster_id", "table", "probe", "process")
+    __slots__ = ("cluster_id", "table", "probe", "process", "asks_activity", "watched")
     CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
     TABLE_FIELD_NUMBER: _ClassVar[int]
     PROBE_FIELD_NUMBER: _ClassVar[int]
     PROCESS_FIELD_NUMBER: _ClassVar[int]
+    ASKS_ACTIVITY_FIELD_NUMBER: _ClassVar[int]
+    WATCHED_FIELD_NUMBER: _ClassVar[int]
     cluster_id: str
     table: int
     probe: str
     process: str
-    def __init__(self, cluster_id: _Optional[str] = ..., table: _Optional[int] = ..., probe: _Optional[str] = ..., process: _Optional[str] = ...) -> None: ...
+    asks_activity: bool
+    watched: _containers.RepeatedScalarFieldContainer[int]
+    def __init__(self, cluster_id: _Optional[str] = ..., table: _Optional[int] = ..., probe: _Optional[str] = ..., process: _Optional[str] = ..., asks_activity: bool = ..., watched: _Optional[_Iterable[int]] = ...) -> None: ...
+
+class BackupActivity(_message.Message):
+    __slots__ = ("idle_s", "problems", "has_claim")
+    class IdleSEntry(_message.Message):
+        __slots__ = ("key", "value")
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: int
+        value: float
+        def __init__(self, key: _Optional[int] = ..., value: _Optional[float] = ...) -> None: ...
+    class ProblemsEntry(_message.Message):
+        __slots__ = ("key", "value")
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: int
+        value: str
+        def __init__(self, key: _Optional[int] = ..., value: _Optional[str] = ...) -> None: ...
+    IDLE_S_FIELD_NUMBER: _ClassVar[int]
+    PROBLEMS_FIELD_NUMBER: _ClassVar[int]
+    HAS_CLAIM_FIELD_NUMBER: _ClassVar[int]
+    idle_s: _containers.ScalarMap[int, float]
+    problems: _containers.ScalarMap[int, str]
+    has_claim: bool
+    def __init__(self, idle_s: _Optional[_Mapping[int, float]] = ..., problems: _Optional[_Mapping[int, str]] = ..., has_claim: bool = ...) -> None: ...
 
 class ArchiveReply(_message.Message):
-    __slots__ = ("root", "earliest_ms", "latest_ms", "error_type", "error_message", "not_leader", "leader", "in_doubt", "problem", "timeline", "agreed_time")
+    __slots__ = ("root", "earliest_ms", "latest_ms", "error_type", "error_message", "not_leader", "leader", "in_doubt", "problem", "timeline", "agreed_time", "activity")
     ROOT_FIELD_NUMBER: _ClassVar[int]
     EARLIEST_MS_FIELD_NUMBER: _ClassVar[int]
     LATEST_MS_FIELD_NUMBER: _ClassVar[int]
@@ -408,6 +459,7 @@ class ArchiveReply(_message.Message):
     PROBLEM_FIELD_NUMBER: _ClassVar[int]
     TIMELINE_FIELD_NUMBER: _ClassVar[int]
     AGREED_TIME_FIELD_NUMBER: _ClassVar[int]
+    ACTIVITY_FIELD_NUMBER: _ClassVar[int]
     root: str
     earliest_ms: int
     latest_ms: int
@@ -419,7 +471,8 @@ class ArchiveReply(_message.Message):
     problem: str
     timeline: bytes
     agreed_time: float
-    def __init__(self, root: _Optional[str] = ..., earliest_ms: _Optional[int] = ..., latest_ms: _Optional[int] = ..., error_type: _Optional[str] = ..., error_message: _Optional[str] = ..., not_leader: bool = ..., leader: _Optional[str] = ..., in_doubt: bool = ..., problem: _Optional[str] = ..., timeline: _Optional[bytes] = ..., agreed_time: _Optional[float] = ...) -> None: ...
+    activity: BackupActivity
+    def __init__(self, root: _Optional[str] = ..., earliest_ms: _Optional[int] = ..., latest_ms: _Optional[int] = ..., error_type: _Optional[str] = ..., error_message: _Optional[str] = ..., not_leader: bool = ..., leader: _Optional[str] = ..., in_doubt: bool = ..., problem: _Optional[str] = ..., timeline: _Optional[bytes] = ..., agreed_time: _Optional[float] = ..., activity: _Optional[_Union[BackupActivity, _Mapping]] = ...) -> None: ...
 
 class RowsRequest(_message.Message):
     __slots__ = ("cluster_id", "key", "request")

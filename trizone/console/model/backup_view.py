@@ -19,13 +19,14 @@ class ClusterBackup(NamedTuple):
     """A cluster backup.
 
     `ids` has the part after ":table/" of the ARN of each of its tables' backups. `stacks` counts its CloudFormation
-    stacks.
+    stacks, and `lacks` the tables that it could not save.
     """
 
     name: str
     time: float
     ids: frozenset[str]
     stacks: int = 0
+    lacks: int = 0
 
 
 @dataclass(frozen=True)
@@ -67,9 +68,10 @@ class BackupList:
     def group_row(self, group: ClusterBackup) -> Cells:
         """Name, time, tables, stacks, size, and buttons whose actions are their first word and the name."""
         members = self.members(group.name)
-        missing = f"{len(members):,} of " if len(members) < len(group.ids) else ""
+        tables = len(group.ids) + group.lacks
+        missing = f"{len(members):,} of " if len(members) < tables else ""
         return [
-            *(group.name, time_text(group.time), missing + count_text(len(group.ids)), count_text(group.stacks)),
+            *(group.name, time_text(group.time), missing + count_text(tables), count_text(group.stacks)),
             size_or_unknown(sum(each.get("BackupSizeBytes", 0) for each in members)),
             *(GridCell(label, action=f"{label.split()[0]} {group.name}") for label in ("Show tables", "Delete")),
         ]

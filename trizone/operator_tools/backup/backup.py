@@ -2,6 +2,7 @@
 
 Several clusters may share an archive. Each has its own folder there, its *root*, and keeps a current copy of its
 catalog, its *latest state*. A cluster backup exists once its copy of the catalog is written, which is the last step.
+It is *partial* if it lacks tables whose backups failed.
 """
 
 from __future__ import annotations
@@ -9,7 +10,6 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import time
-from collections.abc import Collection
 from typing import Final, NamedTuple
 
 from msgspec.structs import replace
@@ -20,6 +20,7 @@ from trizone.cluster.archive.catalog_copy import (
     LATEST,
     RETIRED_CATALOGS,
     CatalogCopy,
+    Lack,
     cluster_backup_key,
     copy_of,
     has_folder,
@@ -52,9 +53,13 @@ from trizone.operator_tools.backup.copies import (
     open_archive,
     own_root,
 )
+from trizone.operator_tools.backup.lacks import TABLES_NAMED, LackFinder, LackingTable, LastGoodBackups, some_of
 from trizone.operator_tools.backup.rows import RelayedRows
 from trizone.operator_tools.backup.stacks import copy_stacks
+from trizone.operator_tools.backup.table_backups import TableBackups, delete_records
 from trizone.toolkit.client.cluster_client import ClusterClient
+from trizone.toolkit.terminal.progress import ProgressCallback, ProgressEvent, ignore_progress
+from trizone.toolkit.terminal.text import counted
 
 STACK_READS_MAX: Final = 5
 """The most attempts to read the CloudFormation stacks while no table changes. After that, the last result is used."""
@@ -68,6 +73,19 @@ class CreatedBackup(NamedTuple):
     name: str
     copy: CatalogCopy
     warning: str
+    lacking: tuple[LackingTable, ...] = ()
+
+
+class PartialBackupError(CommandError):
+    """The backup `created` is kept, but lacks tables."""
+
+    def __init__(self, created: CreatedBackup) -> None:
+        first, names = created.lacking[0], [each.name for each in created.lacking]
+        which = f" Table {first.name}:" if len(names) > 1 else ""
+        super().__init__(
+            f"The backup {created.name} is partial: it lacks {some_of(names)}.{which} {first.explanation}", 1
+        )
+        self.created = created
 
 
 class DeletedBackup(NamedTuple):
@@ -80,23 +98,33 @@ class DeletedBackup(NamedTuple):
     is_own: bool
 
 
-async def create_backup(client: ClusterClient, name: str | None = None) -> CreatedBackup:
+async def create_backup(
+    client: ClusterClient, name: str | None = None, on_progress: ProgressCallback = ignore_progress
+) -> CreatedBackup:
     """Back up all tables, users, mappings and stacks, and return once the archive holds everything.
 
-    The name defaults to the date and time. A failure deletes the tables' new backups. Stacks that cannot be copied
-    are left out with a warning, because the tables matter more.
+    The name defaults to the date and time. If some tables fail, the others are kept, and PartialBackupError is raised.
+    Any other failure deletes the tables' new backups. Stacks that cannot be copied are left out with a warning, because
+    the tables matter more.
     """
     name = name or time.strftime("cluster-%Y%m%d-%H%M%S", time.gmtime())
     _check_name(name)
     with open_archive(client.router_settings) as store:
         async with client.admin() as admin:
-            return await write_backup(admin, store, name, client.router_settings)
+            return await write_backup(admin, store, name, client.router_settings, on_progress)
 
 
 async def list_backups(client: ClusterClient) -> list[CatalogFile]:
     """Return every cluster's backups and latest state in the archive, including those that cannot be read."""
     with open_archive(client.router_settings) as store:
         return await cluster_backups(store) + await latest_states(store)
+
+
+async def explain_partial(client: ClusterClient, entries: list[CatalogFile]) -> dict[str, list[LackingTable]]:
+    """Return the first tables that each of these backups lacks, by its key."""
+    with open_archive(client.router_settings) as store:
+        finder = LackFinder(store)
+        return {each.key: await finder.tables(each, TABLES_NAMED) for each in entries}
 
 
 async def delete_backup(client: ClusterClient, name: str, written: float | None = None) -> DeletedBackup:
@@ -116,25 +144,33 @@ def _check_name(name: str) -> None:
 
 
 async def write_backup(
-    admin: AdminConnection, store: ObjectStore, name: str, settings: RouterSettings
+    admin: AdminConnection,
+    store: ObjectStore,
+    name: str,
+    settings: RouterSettings,
+    on_progress: ProgressCallback = ignore_progress,
 ) -> CreatedBackup:
-    """Back up each table, wait until all are finished, and write the copy of the catalog. Undo it all on failure."""
+    """Back up the tables, wait for them, and write the copy of the catalog. It fails as `create_backup` does."""
     if name.startswith(LATEST):
         raise CommandError(f"Names that begin with {LATEST} are reserved for latest states; choose another.", code=1)
-    client = await checked_client(admin, store)
+    await checked_client(admin, store)
     # Give the cluster its folder in the archive, unless the catalog already names one.
     new_root = ArchiveRoot(new_root_name(admin.cluster_id, SystemRandom().bytes(4)))
     own = await admin.records.change(ROOTS, OWN, lambda stored: stored or new_root) or new_root
     await _check_free(store, own.name, name)
     rows = RelayedRows(admin, await admin.topology())
     copy, problem = await _definitions(rows, settings, await cluster_time(admin))
-    keys: dict[str, str] = {}  # the catalog key of each table's backup, by table name
+    unfinished = _unfinished_tables(rows.topology, copy)
+    parts = TableBackups(admin, name)
     copy_key = ""  # set once the copy may be in the archive
     try:
-        for table in copy.tables:
-            keys[table.name], _ = await client.create_backup(table, name, await cluster_time(admin), SystemRandom())
-        backups = await _available(admin, keys.values())
-        copy = replace(copy, root=own_root(await admin.topology()), backups=backups, table_backups=keys)
+        await parts.begin(copy.tables, copy.time)
+        copy, deleted = _with_outcomes(copy, parts, await parts.finish(store, on_progress))
+        last_copies = LastGoodBackups(store, copy.backups if copy.lacks else {})
+        lacking = tuple([await last_copies.of(table, lack) for table, lack in copy.lacks.items()])
+        if lacking and not copy.tables:
+            others = f" {counted(len(lacking) - 1, 'other table')} failed too." if len(lacking) > 1 else ""
+            raise CommandError(f"Nothing was backed up. Table {lacking[0].name}: {lacking[0].explanation}{others}", 1)
         await _check_free(store, copy.root, name)  # another command may have been faster
         copy_key = cluster_backup_key(copy.root, name)
         await store.put(copy_key, encode_document(copy))
@@ -144,10 +180,37 @@ async def write_backup(
             with contextlib.suppress(ObjectStoreError):
                 await store.delete(copy_key)
         with contextlib.suppress(ApiError):
-            await delete_records(admin, keys.values())
+            await delete_records(admin, parts.keys.values())
         raise
-    warning = f"the backup holds no stacks, because {problem}" if problem else ""
-    return CreatedBackup(name, copy, warning)
+    for tables, why in ((deleted, "deleted meanwhile"), (unfinished, "still being created or filled")):
+        if tables:
+            on_progress(ProgressEvent("step", f"Skipped, because {why}: {some_of(tables)}."))
+    created = CreatedBackup(name, copy, f"the backup holds no stacks, because {problem}" if problem else "", lacking)
+    if lacking:
+        raise PartialBackupError(created)
+    return created
+
+
+def _unfinished_tables(topology: Topology, copy: CatalogCopy) -> list[str]:
+    """Return the names of the tables that the copy leaves out, because they do not have their items yet."""
+    return sorted({each.table.name for each in topology.tables.values()} - {"", *(each.name for each in copy.tables)})
+
+
+def _with_outcomes(copy: CatalogCopy, parts: TableBackups, topology: Topology) -> tuple[CatalogCopy, list[str]]:
+    """Return the copy with each table's backup or `Lack`, and the names of the tables that were deleted instead."""
+    outcomes: dict[str, str | Lack] = {}
+    deleted = []
+    for table in copy.tables:
+        if table.id in parts.keys:
+            outcomes[table.name] = parts.keys[table.id]
+        elif topology.live_table(table.id) is None:
+            deleted.append(table.name)
+        else:
+            reason = parts.failures[table.id]
+            outcomes[table.name] = Lack(table.id, table.table_id, table.created, reason, bool(table.recovery_days))
+    tables = tuple(table for table in copy.tables if table.id in parts.keys)
+    backups: dict[str, Backup] = {key: each for key, each in BACKUPS.all(topology.records).items() if each.available}
+    return replace(copy, root=own_root(topology), tables=tables, backups=backups, table_backups=outcomes), deleted
 
 
 async def _check_free(store: ObjectStore, root: str, name: str) -> None:
@@ -164,9 +227,6 @@ async def _definitions(rows: RelayedRows, settings: RouterSettings, now: float) 
     unlock = unlock_with(settings, SystemClock(), SystemRandom())
     for _ in range(STACK_READS_MAX):
         copy = copy_of(rows.topology, now, settings.region)
-        for table in copy.tables:
-            if table.key_refusal:  # the key service refuses the table's encryption key
-                raise CommandError(f"Nothing was backed up. Table {table.name}: {table.key_refusal.message}", code=1)
         stacks: dict[str, StackCopy] = {}
         problem = ""
         is_transient = False
@@ -187,17 +247,6 @@ async def _definitions(rows: RelayedRows, settings: RouterSettings, now: float) 
         if is_consistent and not is_transient:
             break
     return replace(copy, stacks=tuple(stacks), stack_copies=stacks, lacks_stacks=bool(problem)), problem
-
-
-async def _available(admin: AdminConnection, keys: Collection[str]) -> dict[str, Backup]:
-    """Wait until these backups of tables are finished, and return all finished ones."""
-    while True:
-        backups = BACKUPS.all((await admin.topology()).records)
-        if lost := [key for key in keys if key not in backups]:
-            raise CommandError(f"The backup {lost[0]} failed or was deleted; see trizone status.", code=1)
-        if all(backups[key].available for key in keys):
-            return {key: backup for key, backup in backups.items() if backup.available}
-        await asyncio.sleep(POLL_INTERVAL_S)
 
 
 async def _delete(admin: AdminConnection, store: ObjectStore, name: str, written: float | None) -> DeletedBackup:
@@ -223,7 +272,7 @@ async def _delete(admin: AdminConnection, store: ObjectStore, name: str, written
     if is_own and own and copy is not None:
         await retire_copy(store, entry.name, copy, now)
     listed = BACKUPS.all(topology.records)
-    table_backups = copy.table_backups if copy else {}
+    table_backups = copy.saved if copy else {}
     keys = [key for key in table_backups.values() if key in listed]
     await delete_records(admin, [key for key in keys if is_own or _lies_in(listed[key], entry.root)])
     await store.delete(entry.key)
@@ -254,9 +303,3 @@ async def _was_taken_over(store: ObjectStore, entry: CatalogFile, topology: Topo
 
 def _lies_in(backup: Backup, root: str) -> bool:
     return backup.source is not None and backup.source.root == root
-
-
-async def delete_records(admin: AdminConnection, keys: Collection[str]) -> None:
-    """Delete these backups of tables from the catalog. Auto-admin then frees their objects."""
-    for key in keys:
-        await admin.records.change(BACKUPS, key, lambda _: None)  # changing a record to None deletes it

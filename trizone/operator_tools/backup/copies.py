@@ -105,7 +105,7 @@ def own_root(topology: Topology) -> str:
 async def cluster_backups(store: ObjectStore, name: str = "") -> list[CatalogFile]:
     """Return all clusters' backups, or those with this name. An entry without a `copy` is damaged, or a stray file.
 
-    Without a name, the contents of the backups' CloudFormation stacks are dropped, to save memory.
+    Without a name, it drops the contents of the stacks and the records of all other backups, to save memory.
     """
     entries = []
     for key in sorted([each.key async for each in store.list(CATALOGS)]):
@@ -118,7 +118,8 @@ async def cluster_backups(store: ObjectStore, name: str = "") -> list[CatalogFil
             else:
                 if not name:
                     bare = {stack: replace(each, body=b"") for stack, each in copy.stack_copies.items()}
-                    copy = replace(copy, stack_copies=bare)
+                    own = {key: copy.backups[key] for key in copy.saved.values() if key in copy.backups}
+                    copy = replace(copy, stack_copies=bare, backups=own)
                 if root in ("", copy.root):  # ignore a file that lies in another cluster's folder
                     entries.append(CatalogFile(key, found, copy.root, copy))
     return entries

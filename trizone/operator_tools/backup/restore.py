@@ -21,6 +21,7 @@ from msgspec.structs import replace
 
 from trizone.api.stacks.model import Stack
 from trizone.api.tables.stream_definitions import new_stream, with_shard_format
+from trizone.api.tables.table_description import table_arn
 from trizone.cluster.archive.catalog_copy import CatalogCopy
 from trizone.cluster.archive.encoding import ArchiveDamagedError, ArchiveKeyError
 from trizone.cluster.archive.folder import NotArchivedError, TableFolder
@@ -46,6 +47,7 @@ from trizone.cluster.objects.store import ObjectStore
 from trizone.cluster.runtime.clock import SystemClock
 from trizone.cluster.runtime.random_source import SystemRandom
 from trizone.dynamo.definition.field_rules import Scope
+from trizone.dynamo.errors import ApiError
 from trizone.dynamo.regions import insights_by_name
 from trizone.dynamo.table import Insights, Table, label_at
 from trizone.errors import ClientError, CommandError
@@ -63,6 +65,7 @@ from trizone.operator_tools.backup.copies import (
 )
 from trizone.operator_tools.backup.feeds import MappingRestore, disabled_destinations, list_destination, list_replicas
 from trizone.operator_tools.backup.identifiers import Place, Translation, place_of
+from trizone.operator_tools.backup.lacks import LackFinder, LackingTable
 from trizone.operator_tools.backup.listing import AwsCommands, RestoreEntry, RestoreListing, State
 from trizone.operator_tools.backup.rows import RelayedRows
 from trizone.operator_tools.backup.sources import Choice, TablePast, backup_choice, backups_of, newer_objects_warning
@@ -138,7 +141,8 @@ async def _restore(
     else:
         entry = await _only_former_cluster(store, own, settings.archive)
     copy = entry.readable()
-    backups = await backups_of(store, copy)
+    lacking = await LackFinder(store).tables(entry)
+    backups = {each.last_id: each.last for each in lacking if each.last} | await backups_of(store, copy)
     if at is not None and not entry.is_latest:
         raise CommandError(f"The backup {name} has only its own time: leave out the name or --time.")
     users = reencrypted(copy.users, settings, options.key_file, listing, without_keys=options.without_keys)
@@ -162,6 +166,7 @@ async def _restore(
 
     # Plan each table that no earlier run has restored.
     definitions = _definitions(entry, at, topology, translation, now)
+    saved = copy.saved
     plans = []
     earlier = {}  # by table name: why a previous run restored it to an earlier time
     for table in tables:
@@ -171,8 +176,7 @@ async def _restore(
             if history:
                 choice = await history.choose(read_data=False)
             else:
-                key = copy.table_backups.get(table.name, "")
-                choice = await backup_choice(store, copy.backups[key])
+                choice = await backup_choice(store, copy.backups[saved[table.name]])
             plans.append(_Plan(definition, choice, None if at else history, insights_by_name(table)))
         elif fallback := FALLBACKS.get(topology.records, definition.table_id):
             earlier[table.name] = fallback
@@ -189,6 +193,7 @@ async def _restore(
         listing.add("table", table_name, "earlier", fallback)
     await _run_jobs(admin, plans, topology, listing)
     rows = RelayedRows(admin, await admin.topology())
+    await _list_lacking(client, lacking, rows.topology, present, listing)
     await _add_feeds(client, rows, copy, translation, listing)
     await _add_stacks(rows, stacks, unreadable, translation, at, now, listing)
     return RestoreResult(entry.name, len(tables), len(users), listing.entries)
@@ -215,16 +220,39 @@ def _definitions(
     }
 
 
+async def _aws_commands(client: ClusterClient, region: str, *, is_needed: bool) -> AwsCommands:
+    endpoint = "URL"  # the placeholder in printed commands, if no router answers
+    if is_needed:
+        with contextlib.suppress(ClientError):
+            endpoint = str(await asyncio.to_thread(client.endpoint))
+    return AwsCommands(endpoint, region)
+
+
+async def _list_lacking(
+    client: ClusterClient, lacking: list[LackingTable], topology: Topology, place: Place, listing: RestoreListing
+) -> None:
+    """List the tables that a partial backup lacks, each with the command that restores its last good copy."""
+    aws = await _aws_commands(client, place.region, is_needed=bool(lacking))
+    for table in lacking:
+        if topology.table_named(table.name) is not None:
+            listing.add("table", table.name, "kept", "the backup lacks it, and this cluster has a table of that name")
+            continue
+        command = ""
+        if BACKUPS.get(topology.records, table.last_id) is not None:
+            arn = table_arn(place.region, place.account_id, table.last_id)
+            options = "--backup-arn", arn, "--target-table-name", table.name
+            command = aws.line("dynamodb", "restore-table-from-backup", *options)
+        detail = f"not restored, because the backup lacks it: {table.explanation}"
+        listing.add("table", table.name, "failed", detail, command)
+
+
 async def _add_feeds(
     client: ClusterClient, rows: RelayedRows, copy: CatalogCopy, translation: Translation, listing: RestoreListing
 ) -> None:
     """Add the disabled mappings, and list them with the Kinesis destinations and the replicas."""
-    endpoint = "URL"  # the placeholder in printed commands, if no router answers
     restored = {}
-    if copy.mappings or any(each.destination or each.replicas for each in copy.tables):
-        with contextlib.suppress(ClientError):
-            endpoint = str(await asyncio.to_thread(client.endpoint))
-    aws = AwsCommands(endpoint, translation.present.region)
+    has_feeds = bool(copy.mappings) or any(each.destination or each.replicas for each in copy.tables)
+    aws = await _aws_commands(client, translation.present.region, is_needed=has_feeds)
     for former in copy.tables:
         table = rows.topology.table_named(former.name)
         if table is not None and table.table_id == translation.ids[former.table_id] and not table.loading:
@@ -386,7 +414,7 @@ def _definition(table: Table, began: float, translation: Translation) -> Table:
 async def _add_backups(
     admin: AdminConnection, store: ObjectStore, backups: dict[str, Backup], own: str, listing: RestoreListing
 ) -> None:
-    """List the former cluster's backups here, unless they are gone or damaged."""
+    """List the former cluster's backups here, unless they are gone or damaged, or exceed the quota."""
     listed = BACKUPS.all((await admin.topology()).records)
     for key, backup in backups.items():
         if key in listed:
@@ -398,7 +426,12 @@ async def _add_backups(
         if damage:
             listing.add("backup", key, "earlier", f"listed as of {exact_time(source.calendar_time)}, because {damage}")
         new = replace(backup.moved_to(source) if damage else backup, available=True, foreign=source.root != own)
-        await admin.records.change(BACKUPS, key, partial(_unless_stored, new))
+        try:
+            await admin.records.change(BACKUPS, key, partial(_unless_stored, new))
+        except ApiError as error:
+            if error.status >= 500:
+                raise
+            listing.add("backup", key, "left out", f"not listed: {error.message}")
 
 
 def _unless_stored(new: T, stored: T | None) -> T:

@@ -4,7 +4,7 @@ Each cluster has a folder in the archive, its `root`. The report has a `Finding`
 
     backup          a backup of one table
     window          a table's point-in-time recovery window
-    cluster backup  a named copy of the catalog, with a backup of each table
+    cluster backup  a named copy of the catalog, with a backup of each table unless it is partial
     latest state    the copy of the catalog that a cluster keeps current
 
 A table's *manifest* lists its archived objects. `find_manifest` gives the newest intact one, whose `name` is empty if
@@ -47,6 +47,7 @@ from trizone.cluster.wire import admin_pb2, common_pb2
 from trizone.dynamo.table import Table, TableKeys
 from trizone.errors import CommandError
 from trizone.operator_tools.backup.copies import CatalogFile, cluster_backups, latest_state, latest_states, open_archive
+from trizone.operator_tools.backup.lacks import LackFinder, LackingTable
 from trizone.operator_tools.backup.sources import NOTHING, TablePast, backups_of, newer_objects_warning
 from trizone.toolkit.terminal.progress import ProgressCallback, ProgressEvent, ignore_progress
 
@@ -72,13 +73,15 @@ class Report:
     """The result of a check.
 
     `damage` says what is wrong with each object. `warnings` are signs of damage that a healthy archive can have too.
-    `key_problems` say why encryption keys that restores need cannot be used.
+    `key_problems` say why encryption keys that restores need cannot be used. `lacking` has the tables that each
+    partial cluster backup lacks, by the id of its finding.
     """
 
     findings: list[Finding] = field(default_factory=list)
     damage: dict[str, str] = field(default_factory=dict)
     warnings: list[str] = field(default_factory=list)
     key_problems: list[str] = field(default_factory=list)
+    lacking: dict[str, list[LackingTable]] = field(default_factory=dict)
 
     @property
     def is_clean(self) -> bool:
@@ -120,6 +123,7 @@ async def verify_archives(
         total.damage |= report.damage
         total.warnings += report.warnings
         total.key_problems += report.key_problems
+        total.lacking |= report.lacking
     return total
 
 
@@ -139,6 +143,7 @@ class ArchiveCheck:
         self._read_data = read_data
         self._on_progress = on_progress
         self._checks: dict[tuple[str, int], TableCheck] = {}
+        self._lacks = LackFinder(store)
         self._report = Report()
         self._total = 0  # the expected number of findings
         self._bytes = 0
@@ -165,8 +170,8 @@ class ArchiveCheck:
                 self._add(await self._window(catalog.root, table))
                 if cluster is None and (warning := await newer_objects_warning(store, catalog.root, table)):
                     self._report.warnings.append(warning)
+        backup_names = {each.name for found in backups for each in found.values()}
         for entry in named:
-            backup_names = {each.name for found in backups for each in found.values()}
             self._add(await self._cluster_backup(entry, backup_names))
         for entry in states:
             self._add(await self._latest_state(entry, is_running=cluster is not None))
@@ -274,9 +279,12 @@ class ArchiveCheck:
             return None
         if copy is None:
             return Finding(entry.root, "cluster backup", "", entry.name, entry.full_name, None, "no")
-        tables = _all([await self.is_restorable(copy.backups[key].source) for key in copy.table_backups.values()])
+        parts = [await self.is_restorable(copy.backups[key].source) for key in copy.saved.values()]
+        if lacking := await self._lacks.tables(entry):
+            self._report.lacking[entry.full_name] = lacking
+            parts.append(False)
         await self._check_stacks(entry.key, copy)
-        return Finding(entry.root, "cluster backup", "", entry.name, entry.full_name, _moment(copy), tables)
+        return Finding(entry.root, "cluster backup", "", entry.name, entry.full_name, _moment(copy), _all(parts))
 
     async def _latest_state(self, entry: CatalogFile, *, is_running: bool) -> Finding | None:
         """Check a latest state, which is stored twice. An early release stored it once, and without a `region`."""

@@ -28,7 +28,15 @@ from trizone.dynamo.access.condition_keys import unevaluable_denies
 from trizone.dynamo.access.readings import ambiguous_policies
 from trizone.dynamo.keys import AFTER_ALL_KEYS
 from trizone.dynamo.table import decode_table
-from trizone.toolkit.client.backup_status import BackupAge, backup_age, describe_overdue_backup
+from trizone.toolkit.client.backup_status import (
+    BackupAge,
+    BackupQuota,
+    PartialBackup,
+    backup_age,
+    describe_backups,
+    partial_backup,
+    tight_backup_quota,
+)
 from trizone.toolkit.client.certificate_status import CertificateWarning, certificate_warnings, describe_certificates
 from trizone.toolkit.client.clock_status import ClockProblem, clock_problems
 from trizone.toolkit.client.link_status import TroubledLink, links_in_trouble
@@ -213,6 +221,9 @@ class Status:
     node_warnings: tuple[str, ...] = ()
     """Duplicate names, wrong regions and misspelled zones."""
     scheduled_backup: BackupAge | None = None
+    partial_backup: PartialBackup | None = None
+    backup_quota: BackupQuota | None = None
+    """None while the backups have ample room."""
     upgrade_held: bool = False
     absent_nodes: tuple[str, ...] = ()
     """The catalog's storage nodes that did not answer."""
@@ -292,6 +303,8 @@ def status_of(endpoint: str, survey: Survey, launched: Sequence[ProcessRecord] =
             *stall_warnings(members.values(), node_names),
         ),
         scheduled_backup=backup_age(members.values()),
+        partial_backup=partial_backup(members.values()),
+        backup_quota=tight_backup_quota(members.values()),
         upgrade_held=bool(UPGRADES.get(records, HELD)),
         absent_nodes=tuple(sorted(node.name for node in nodes if node.name not in names)),
         refusals=tuple(sorted(refusals)),
@@ -334,7 +347,7 @@ def notices(status: Status) -> Iterator[tuple[str, str]]:
             describe_recovery(status.recovery, lacks_majority=lacks_majority, single_copies=single_copies)
         ),
         "catalog": status.catalog_problems,
-        "backups": list(describe_overdue_backup(status.scheduled_backup)),
+        "backups": list(describe_backups(status.scheduled_backup, status.partial_backup, status.backup_quota)),
         "certificates": list(describe_certificates(status.expiring_certificates)),
         "refusals": _first_of(status.refusals),
         "nodes": _first_of(status.node_warnings),

@@ -501,13 +501,33 @@ groups:
           runbook_url: '{{ or $externalLabels.runbook "docs/using/alerts.md" }}#trizonearchivelag'
       - alert: TrizoneBackupOverdue
         expr: >-
-          max by (region) ((trizone_autoadmin_backup_age_seconds > trizone_autoadmin_backup_max_age_seconds)
+          max by (region) (((trizone_autoadmin_backup_partial_age_seconds or trizone_autoadmin_backup_age_seconds)
+          > trizone_autoadmin_backup_max_age_seconds)
           * on (instance) group_left (region) instance:trizone:info)
         for: 5m
         labels: { severity: ticket }
         annotations:
           summary: "{{ with $labels.region }}{{ . }}: {{ end }}No scheduled backup for {{ $value | humanizeDuration }}"
           runbook_url: '{{ or $externalLabels.runbook "docs/using/alerts.md" }}#trizonebackupoverdue'
+      - alert: TrizoneTableBackupOverdue
+        expr: >-
+          max by (region, table) ((trizone_autoadmin_backup_table_age_seconds
+          > ignoring (table) group_left trizone_autoadmin_backup_max_age_seconds)
+          * on (instance) group_left (region) instance:trizone:info)
+        for: 5m
+        labels: { severity: ticket }
+        annotations:
+          summary: "{{ with $labels.region }}{{ . }}: {{ end }}No backup of {{ $labels.table }} for {{ $value | humanizeDuration }}"
+          runbook_url: '{{ or $externalLabels.runbook "docs/using/alerts.md" }}#trizonetablebackupoverdue'
+      - alert: TrizoneBackupQuotaTight
+        expr: >-
+          max by (region) ((trizone_autoadmin_catalog_backups_bytes / trizone_autoadmin_catalog_backups_quota_bytes)
+          * on (instance) group_left (region) instance:trizone:info) >= 0.75
+        for: 5m
+        labels: { severity: ticket }
+        annotations:
+          summary: "{{ with $labels.region }}{{ . }}: {{ end }}Backups use {{ $value | humanizePercentage }} of their quota in the catalog"
+          runbook_url: '{{ or $externalLabels.runbook "docs/using/alerts.md" }}#trizonebackupquotatight'
       - alert: TrizoneArchiveDamaged
         expr: >-
           max by (region) (trizone_autoadmin_archive_damaged_objects

@@ -1,0 +1,88 @@
+"""Decides how long a command waits for the backups of tables: without a limit while any of them makes progress.
+
+Giving a backup up discards its work. So the longer a backup has run, the longer it may stand still.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Collection
+from typing import Final
+
+from trizone.cluster.archive.records import Backup
+from trizone.cluster.clients.archive import ArchiveClient
+from trizone.cluster.clients.commands import AdminConnection
+from trizone.dynamo.errors import ApiError
+
+STANDSTILL_S = 60.0
+"""How long any backup may stand still. Elections and restarts take less."""
+STANDSTILL_SHARE: Final = 0.25
+STANDSTILL_MAX_S: Final = 6 * 3_600.0
+"""A backup may also stand still for that share of the time for which it has run, up to this limit."""
+POLL_MIN_S, POLL_MAX_S = 0.05, 2.0
+
+
+class Patience:
+    """One wait. Its time stops while auto-admin does not answer, so that a new leader gets all that was left.
+
+    `age_s` is for how long the backups have run already, and `extra_s` is added to every limit.
+    """
+
+    def __init__(self, admin: AdminConnection, age_s: float = 0.0, extra_s: float = 0.0) -> None:
+        self._client = ArchiveClient(admin.client, admin.cluster_id)
+        self._now = asyncio.get_running_loop().time
+        self._age_s = age_s
+        self._extra_s = extra_s
+        self._waited_s = 0.0
+        self._answered_at = self._now()
+        self._outage_at: float | None = None
+        self._counts = (-1, -1)  # of all backups, and of the unfinished ones
+        self._until_s = STANDSTILL_S  # the limit of `_waited_s`, from the last time that a backup began or ended
+        self._table_until_s: dict[int, float] = {}  # the same from each unfinished table's last work
+        self.problems: dict[int, str] = {}
+        """Why tables cannot be archived, by their id, as far as auto-admin knows."""
+
+    async def is_over(self, backups: Collection[Backup]) -> bool:
+        """Note the present state of the backups, and return whether all have stood still too long. Raises ApiError."""
+        tables = [each.table.id for each in backups if not each.available]
+        report = await self._client.activity(tables) if tables else None
+        now = self._now()
+        if self._outage_at is None:
+            self._waited_s += now - self._answered_at
+        self._answered_at, self._outage_at = now, None
+        if (counts := (len(backups), len(tables))) != self._counts:
+            self._counts = counts
+            self._until_s = self._waited_s + (STANDSTILL_S if tables else 0.0)
+        self._table_until_s = {table: self._table_until_s.get(table, 0.0) for table in tables}
+        if report is not None:
+            self.problems = report.problems
+            for table, idle_s in report.idle_s.items():
+                worked_at = self._waited_s - idle_s
+                limit_s = min(max(STANDSTILL_S, (self._age_s + worked_at) * STANDSTILL_SHARE), STANDSTILL_MAX_S)
+                self._table_until_s[table] = max(self._table_until_s[table], worked_at + limit_s)
+        if self._left_s() > 0:
+            return False
+        return report is not None or await self._all_have_problems(tables)
+
+    async def _all_have_problems(self, tables: Collection[int]) -> bool:
+        """Ask an auto-admin of release 0.6.0 or older, which reports no activity. A table without a problem works."""
+        for table in tables:
+            self.problems[table] = await self._client.problem(table)
+            if not self.problems[table]:
+                self._until_s = self._waited_s + STANDSTILL_S
+                return False
+        return True
+
+    def _left_s(self) -> float:
+        return max((self._until_s, *self._table_until_s.values())) + self._extra_s - self._waited_s
+
+    def bear(self, error: ApiError) -> None:
+        """Note a failed call. Raise its error if that is a refusal, or if auto-admin has been away for too long."""
+        if self._outage_at is None:
+            self._outage_at = self._now()
+        if error.status < 500 or self._now() - self._outage_at > max(STANDSTILL_S, self._left_s()):
+            raise error
+
+    async def pause(self) -> None:
+        """Sleep until the next look, which is later in a long wait."""
+        await asyncio.sleep(min(POLL_MIN_S + self._waited_s / 20, POLL_MAX_S))
