@@ -20,3 +20,8 @@ def test_puts_are_measured_with_and_without_recovery(output_of):
 def test_exports_and_imports_are_timed(output_of):
     pytest.importorskip("amazon.ion")
     assert re.search(r"trizone table import +\| +\d", output_of("bench.transfers --items 20"))
+
+
+def test_the_second_backup_of_a_table_with_recovery_reads_little(output_of):
+    first, second = map(float, re.findall(r"([\d.]+) MB read", output_of("bench.daily_backups --megabytes 5")))
+    assert second < first / 4
