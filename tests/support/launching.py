@@ -115,9 +115,9 @@ class Up:
 
 
 @contextmanager
-def running(*arguments: str) -> Iterator[Up]:
+def running(*arguments: str, command: Sequence[str] | None = None) -> Iterator[Up]:
     """`trizone up` for as long as the block runs; its children never outlive it."""
-    up = Up(*arguments)
+    up = Up(*arguments, command=command)
     try:
         yield up
     finally:

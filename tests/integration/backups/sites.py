@@ -10,6 +10,8 @@ from pathlib import Path
 import boto3
 from msgspec.structs import replace
 
+from tests.integration.backups.calls import put
+from tests.simulation.checkers.restores import table_request
 from tests.support.launching import running
 from tests.support.samples import stacks as samples
 from tests.support.waiting import eventually
@@ -40,9 +42,9 @@ class Site:
         self.target = ()
 
     @contextmanager
-    def cluster(self, name, *more):
+    def cluster(self, name, *more, command=None):
         data = ("--data", str(self.folder / name))
-        with running("--port", "0", *data, *more, "--set", f"archive={self.archive.as_uri()}") as up:
+        with running("--port", "0", *data, *more, "--set", f"archive={self.archive.as_uri()}", command=command) as up:
             self.endpoint, self.target = up.endpoint(), data
             self.region = more[more.index("--region") + 1] if "--region" in more else "us-east-1"
             yield self.client()
@@ -82,6 +84,29 @@ class Site:
             self.command("archive", "verify", "--json", "--archive", self.archive, *words, code=code, alone=True)
         )
         return {each["kind"]: each["restorable"] for each in report["entries"]}, report["damage"]
+
+
+class LockingSite(Site):
+    """Its clusters are encrypted, and the table "carts" has a key of its own."""
+
+    def cluster(self, name, *more, command=None):
+        keys = "--encrypt", "--encryption-key-file", str(self.folder / "keys"), "--set", "key_check_interval=0.2"
+        return super().cluster(name, "--routers=1", *keys, *more, command=command)
+
+    def add_tables(self):
+        client = self.client()
+        self.command("key", "create", "carts")
+        own_key = {"Enabled": True, "SSEType": "KMS", "KMSMasterKeyId": "alias/carts"}
+        client.create_table(**table_request("carts"), SSESpecification=own_key)
+        client.create_table(**table_request("orders"))
+        for table in ("carts", "orders"):
+            put(client, table, a=1)
+
+    def set_key(self, *, enabled):
+        self.command("key", "enable" if enabled else "disable", "carts")
+        eventually(
+            lambda: (self.client().describe_table(TableName="carts")["Table"]["TableStatus"] == "ACTIVE") == enabled
+        )
 
 
 class StackSite(Site):

@@ -1,47 +1,21 @@
 """Retention keeps the last good scheduled backup through failures, damage, overlapping runs and wrong clocks."""
 
 import asyncio
-from functools import wraps
 from unittest.mock import AsyncMock, patch
 
 import pytest
 
-from tests.simulation.identity.world import TABLE, operator_of, run_story
+from tests.simulation.archive.schedules import SETTINGS, back_up, files, simulated
+from tests.simulation.identity.world import TABLE, operator_of
 from tests.support.waiting import until
 from trizone.cluster.archive.records import BACKUPS
 from trizone.cluster.objects.store import AccessDeniedError, ObjectStoreError, StoreUnavailableError
-from trizone.cluster.settings import RouterSettings
 from trizone.errors import CommandError
-from trizone.operator_tools.backup import backup, scheduled
-from trizone.operator_tools.backup.scheduled import ScheduledBackup, ScheduleOptions
+from trizone.operator_tools.backup import backup
 from trizone.operator_tools.backup.verify import ArchiveCheck
 from trizone.toolkit.client.status_model import status_findings
-from trizone.toolkit.terminal.progress import ignore_progress
 
 pytestmark = pytest.mark.extended
-
-SETTINGS = RouterSettings(cluster_id="any")
-
-
-def simulated(story):
-    @wraps(story)
-    def test():
-        with patch.object(scheduled, "ABANDONED_AFTER_S", 3):
-            run_story(1, story)
-
-    del test.__wrapped__  # pytest would take the story's argument for a fixture
-    return test
-
-
-async def back_up(site, keep=1, **options):
-    run = ScheduledBackup(operator_of(site.cluster), site.cluster.storage.archive, SETTINGS, ignore_progress)
-    created = await run.run(ScheduleOptions(keep, **options))
-    return created and created.name
-
-
-def files(site):
-    keys = (key for key in site.cluster.storage.archive.objects if key.startswith("catalogs/") and key.count("/") == 2)
-    return {key.rpartition("/")[2]: key for key in keys}
 
 
 def table_backups(site):
@@ -52,7 +26,7 @@ def assert_only(site, *names):
     assert files(site).keys() == table_backups(site).keys() == set(names)
 
 
-@simulated
+@simulated()
 async def test_neither_manual_nor_damaged_backups_displace_a_good_one(site):
     admin, store, manual = operator_of(site.cluster), site.cluster.storage.archive, "scheduled-20200101-000000-abcdef"
     await backup.write_backup(admin, store, manual, SETTINGS)
@@ -70,7 +44,7 @@ async def test_neither_manual_nor_damaged_backups_displace_a_good_one(site):
     assert_only(site, manual, second, await back_up(site, 2))
 
 
-@simulated
+@simulated()
 async def test_failed_runs_leave_nothing_and_the_backup_becomes_overdue(site):
     good = await back_up(site, max_age_s=3)
     unreadable = patch.object(backup, "read_catalog", side_effect=StoreUnavailableError("gone"))
@@ -101,7 +75,7 @@ def refusing(site, method, name):
     return patch.object(store, method, refuse)
 
 
-@simulated
+@simulated()
 async def test_a_backup_that_is_out_of_reach_holds_up_neither_new_ones_nor_the_retention(site):
     old, unreadable = await back_up(site, 2), await back_up(site, 2)
     with refusing(site, "get", unreadable), pytest.raises(CommandError, match=f"{unreadable} cannot be .* denied"):
@@ -111,7 +85,7 @@ async def test_a_backup_that_is_out_of_reach_holds_up_neither_new_ones_nor_the_r
     assert_only(site, await back_up(site))
 
 
-@simulated
+@simulated()
 async def test_backups_go_on_while_the_archive_refuses_deletions(site):
     first = await back_up(site)
     with refusing(site, "delete", "/scheduled-"):
@@ -124,7 +98,7 @@ async def test_backups_go_on_while_the_archive_refuses_deletions(site):
 
 
 @pytest.mark.rotating
-@simulated
+@simulated()
 async def test_stalled_runs_are_cleared_away_and_do_not_count_when_they_resume(site):
     good, store = await back_up(site), site.cluster.storage.archive
     put, stalled, resume = store.put, [], asyncio.Event()
@@ -145,7 +119,7 @@ async def test_stalled_runs_are_cleared_away_and_do_not_count_when_they_resume(s
     assert_only(site, last)
 
 
-@simulated
+@simulated()
 async def test_runs_that_start_together_take_turns(site):
     (only,) = filter(None, await asyncio.gather(*(back_up(site, unless_within_s=600) for _ in range(3))))
     assert_only(site, only)
@@ -154,7 +128,7 @@ async def test_runs_that_start_together_take_turns(site):
     assert_only(site, kept)
 
 
-@simulated
+@simulated()
 async def test_a_backup_dated_in_the_future_is_neither_recent_nor_the_newest(site):
     with patch.object(backup, "cluster_time", AsyncMock(return_value=4e9)):
         await back_up(site, max_age_s=600)
@@ -162,7 +136,7 @@ async def test_a_backup_dated_in_the_future_is_neither_recent_nor_the_newest(sit
     assert_only(site, await back_up(site, unless_within_s=600))
 
 
-@simulated
+@simulated()
 async def test_empty_backups_do_not_displace_the_last_one_with_tables(site):
     full = await back_up(site)
     await site.client.call("DeleteTable", {"TableName": TABLE})

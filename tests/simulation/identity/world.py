@@ -118,10 +118,14 @@ def shaped(**shape):
     return decorate
 
 
-def run_story(seed, story):
-    """Run a story on an idle cluster whose table has the item "old". Raises AssertionError."""
+def run_story(seed, story, prepare=lambda _: None):
+    """Run a story on an idle cluster whose table has the item "old". Raises AssertionError.
+
+    `prepare` gets the cluster before it starts.
+    """
     shape = Shape(**{"partitions": 1, **getattr(story, "shape", {})})
     site = Site(SimulatedCluster(seed, None, routers=1, shape=shape))
+    prepare(site.cluster)
 
     async def main():
         try:
