@@ -25,7 +25,7 @@ from trizone.cluster.clients.commands import AdminConnection
 from trizone.cluster.objects.store import AccessDeniedError, ObjectStore
 from trizone.operator_tools.backup.backup import retire_copy
 from trizone.operator_tools.backup.copies import cluster_time, own_root
-from trizone.operator_tools.backup.table_backups import delete_records
+from trizone.operator_tools.backup.table_backups import delete_records, for_each
 from trizone.operator_tools.backup.verify import ArchiveCheck
 from trizone.toolkit.terminal.progress import ProgressCallback, ProgressEvent
 from trizone.toolkit.terminal.text import counted
@@ -142,11 +142,16 @@ class Retention:
         if (copy := await self._copy(run)) is None:
             return None
         records = (await self._admin.topology()).records
-        for key in copy.saved.values():
-            backup = BACKUPS.get(records, key)
-            if backup is None or not backup.available or not await check.is_restorable(backup.source):
-                return None
-        return copy
+        parts = [BACKUPS.get(records, key) for key in copy.saved.values()]
+        is_good = all(each is not None and each.available for each in parts)
+
+        async def check_part(backup: Backup) -> None:
+            nonlocal is_good
+            if is_good and not await check.is_restorable(backup.source):
+                is_good = False
+
+        await for_each(filter(None, parts), check_part)
+        return copy if is_good else None
 
     async def _mark(self, run: ScheduleEntry, new: ScheduleEntry) -> bool:
         """Change a run's entry unless another command has been faster, and return whether it is now `new`."""
