@@ -97,6 +97,11 @@ class Archiver:
         """Whether it has claimed the catalog's folder, and found no sign of a rollback or a copy there."""
         return self._is_claimed and self._claim is not None and not self._claim.divergence
 
+    @property
+    def turn_wait_s(self) -> float:
+        """How long a table now waits before each of its steps."""
+        return self._context.turns.wait_s
+
     def wake(self) -> None:
         """Look for new tables now."""
         self._woken.set()

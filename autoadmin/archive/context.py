@@ -55,6 +55,8 @@ class Turns:
     def __init__(self) -> None:
         self._free = asyncio.Semaphore(TABLES_AT_ONCE)
         self._slow = 0
+        self.wait_s = 0.0
+        """How long the last table has waited for its turn."""
 
     @contextlib.asynccontextmanager
     async def take(self) -> AsyncIterator[None]:
@@ -68,8 +70,11 @@ class Turns:
                 self._slow += 1
                 self._free.release()
 
+        loop = asyncio.get_running_loop()
+        asked_at = loop.time()
         await self._free.acquire()
-        timer = asyncio.get_running_loop().call_later(SLOW_S, make_room)
+        self.wait_s = loop.time() - asked_at
+        timer = loop.call_later(SLOW_S, make_room)
         try:
             yield
         finally:

@@ -209,8 +209,9 @@ class ArchiveService:
     async def _activity(self, tables: Iterable[int]) -> admin_pb2.BackupActivity:
         """Start archiving the tables of new backups at once, and report whether each one's backup moves."""
         await self._control.change(self._with_readers)
-        report = admin_pb2.BackupActivity(has_claim=self._archiver is not None and self._archiver.has_claim)
+        report = admin_pb2.BackupActivity()
         if self._archiver is not None:
+            report.has_claim, report.turn_wait_s = self._archiver.has_claim, self._archiver.turn_wait_s
             self._archiver.wake()
         for table in tables:
             archiver = self._table_archiver(table)

@@ -26,7 +26,7 @@ from tests.simulation.identity.world import TABLE, operator_of, shaped
 from tests.simulation.unforeseen.planted import BAD, POISON, item, run_planted
 from tests.support.simulated.process import current_process
 from tests.support.waiting import until
-from trizone.autoadmin.archive import changes
+from trizone.autoadmin.archive import changes, context
 from trizone.autoadmin.archive.service import ArchiveService
 from trizone.cluster.archive.catalog_copy import read_catalog
 from trizone.dynamo.errors import unavailable
@@ -281,3 +281,23 @@ async def test_the_schedule_names_large_tables_without_recovery(site):
             assert [each.text.partition(". With")[0] for each in events if "recovery" in each.text] == wanted
             recovery = {"PointInTimeRecoveryEnabled": True}
             await call(site, "UpdateContinuousBackups", TableName=TABLE, PointInTimeRecoverySpecification=recovery)
+
+
+@simulated()
+async def test_a_table_is_saved_however_long_the_failing_ones_make_it_wait_for_each_turn(site):
+    async def timing_out(calls, partition, request):
+        if partition.table != site.topology.table_named("last").id:
+            await asyncio.sleep(STANDSTILL_S / 2)
+            raise unavailable("It does not answer")
+        return await read(calls, partition, request)
+
+    read = changes.read_partition
+    await add_tables(site, "one", "two", "three", "last")
+    with (
+        patch.multiple(context, TABLES_AT_ONCE=1, SLOW_TABLES_MAX=0),
+        patch.object(changes, "read_partition", timing_out),
+    ):
+        await site.stop(site.admin)
+        await site.start()
+        created = await back_up_partly(site)
+    assert created.copy.saved.keys() == {"last"}

@@ -38,11 +38,13 @@ class BackupActivity(NamedTuple):
     """The archiver's report on some tables, by their ids. `idle_s` has only those that work without a problem.
 
     With `has_claim`, the folder that the catalog names is this cluster's, and not that of a cluster it was copied from.
+    `turn_wait_s` is how long a table now waits before each of its steps.
     """
 
     idle_s: dict[int, float]
     problems: dict[int, str]
     has_claim: bool
+    turn_wait_s: float
 
 
 class ArchiveClient:
@@ -70,7 +72,8 @@ class ArchiveClient:
         reply = await self._call(admin_pb2.ArchiveRequest(asks_activity=True, watched=tables))
         if not reply.HasField("activity"):
             return None
-        return BackupActivity(dict(reply.activity.idle_s), dict(reply.activity.problems), reply.activity.has_claim)
+        report = reply.activity
+        return BackupActivity(dict(report.idle_s), dict(report.problems), report.has_claim, report.turn_wait_s)
 
     async def problem(self, table: int) -> str:
         """Return why the table cannot be archived, or "". It may take seconds. Raises ApiError."""

@@ -19,6 +19,8 @@ STANDSTILL_S = 60.0
 STANDSTILL_SHARE: Final = 0.25
 STANDSTILL_MAX_S: Final = 6 * 3_600.0
 """A backup may also stand still for that share of the time for which it has run, up to this limit."""
+QUIET_TURNS: Final = 4
+"""A healthy table takes up to so many turns without visible work. Many failing tables make it wait long for each."""
 POLL_MIN_S, POLL_MAX_S = 0.05, 2.0
 
 
@@ -39,6 +41,7 @@ class Patience:
         self._counts = (-1, -1)  # of all backups, and of the unfinished ones
         self._until_s = STANDSTILL_S  # the limit of `_waited_s`, from the last time that a backup began or ended
         self._table_until_s: dict[int, float] = {}  # the same from each unfinished table's last work
+        self._queued_s = 0.0  # added to the limits while a table has no problem
         self.problems: dict[int, str] = {}
         """Why tables cannot be archived, by their id, as far as auto-admin knows."""
 
@@ -54,7 +57,10 @@ class Patience:
             self._counts = counts
             self._until_s = self._waited_s + (STANDSTILL_S if tables else 0.0)
         self._table_until_s = {table: self._table_until_s.get(table, 0.0) for table in tables}
+        self._queued_s = 0.0
         if report is not None:
+            if any(table not in report.problems for table in tables):
+                self._queued_s = QUIET_TURNS * report.turn_wait_s
             self.problems = report.problems
             for table, idle_s in report.idle_s.items():
                 worked_at = self._waited_s - idle_s
@@ -74,7 +80,7 @@ class Patience:
         return True
 
     def _left_s(self) -> float:
-        return max((self._until_s, *self._table_until_s.values())) + self._extra_s - self._waited_s
+        return max((self._until_s, *self._table_until_s.values())) + self._queued_s + self._extra_s - self._waited_s
 
     def bear(self, error: ApiError) -> None:
         """Note a failed call. Raise its error if that is a refusal, or if auto-admin has been away for too long."""
