@@ -164,6 +164,7 @@ class StorageNode:
             lambda: (hosted.store for hosted in self.replicas),
             self.load.level.note_page_wait,
             seams.page_faults,
+            seams.memory_bytes,
         )
         self.loop_page_faults = seams.loop_page_faults
         self.cold_commits = ColdCommits(seams.clock, self.tasks)

@@ -55,6 +55,8 @@ class Seams:
     """Counts how often the process has waited for a mapped page. Pages are fetched only once it has."""
     loop_page_faults: Callable[[], int] = lambda: 0
     """The same for the event loop's thread, on which it is called."""
+    memory_bytes: Callable[[], int] = lambda: 0
+    """Returns the memory that the process and its page cache may take."""
     core_wait_seconds: Callable[[], float] = lambda: 0.0
     """Returns for how long the event loop's thread has waited for a core."""
     lazy_partitions: bool = False

@@ -24,8 +24,8 @@ from trizone.cluster.key_range import ALL_KEYS, KeyRange
 from trizone.cluster.requests.sources import more_rounds
 from trizone.cluster.runtime.pace import JobSteps
 
-VERIFY_STEP_BYTES: Final = 96 << 10
-"""One full step of a verification counts as a read of this size."""
+VERIFY_STEP_BYTES: Final = 48 << 10
+"""A step of a verification beside clients counts as a read of this size."""
 LARGE_ROUNDS: Final = 4
 ROUND_RUNS = 256
 """A partition is verified after each quarter of its items, if that fills so many runs. Each time costs a walk over its
@@ -137,9 +137,8 @@ class PartCopy:
                 del self.runs[self.progress.runs :]  # the sweep deletes their objects
                 return False
             if found.verifying:  # the leader has not finished its verification
-                cost = context.share.step_size(VERIFY_STEP_BYTES)
-                checked += cost
-                await context.pace_backup(cost, busy=found.busy)
+                checked += VERIFY_STEP_BYTES
+                await context.pace_backup(VERIFY_STEP_BYTES, busy=found.busy)
             elif verifies:  # the store is intact
                 unverified = None
             else:

@@ -27,13 +27,8 @@ from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.replicas.remote_copies import RemoteCopies
 from trizone.storagenode.replicas.verified_copy import source_of
-from trizone.storagenode.state.changes.archive_reads import (
-    SLICE_BYTES,
-    SLICE_ITEMS,
-    change_slice,
-    continues,
-    item_slice,
-)
+from trizone.storagenode.state.changes import archive_reads
+from trizone.storagenode.state.changes.archive_reads import SLICE_BYTES, change_slice, continues, item_slice
 from trizone.storagenode.state.changes.readers import ARCHIVE, ARCHIVE_READER, Reader
 from trizone.storagenode.state.changes.slices import expect_changes, has_change
 from trizone.storagenode.state.commands.indexes import encode_read
@@ -80,13 +75,13 @@ class ArchiveFeeds:
             return
         applied = hosted.partition.applied
         if request.items_from:
-            rows = item_slice(hosted.store, request.items_from, self._share.step_size(SLICE_BYTES))
+            rows = item_slice(hosted.store, request.items_from, self._step(archive_reads.SLICE_ITEMS))
             rows.busy, rows.source = self._level.slows(NodeJob.BACKUPS), source_of(hosted)
             rows.position = applied.position
             self.copies.use(hosted).note_read()
         elif request.verify:
             rows = storage_pb2.ArchiveRows(busy=self._level.slows(NodeJob.BACKUPS), source=source_of(hosted))
-            rows.verifying = not self.copies.use(hosted).step(self._share.step_size(STEP_ROWS))
+            rows.verifying = not self.copies.use(hosted).step(self._step(STEP_ROWS))
         else:
             rows = feed.read(request) if request.changes else storage_pb2.ArchiveRows(position=applied.position)
         rows.epoch, rows.sealed_at = applied.epoch, hosted.partition.readers.span.end
@@ -99,11 +94,20 @@ class ArchiveFeeds:
     def expect(self, hosted: HostedReplica, request: storage_pb2.ArchiveRead, probe: RowProbe) -> None:
         """Tell the probe which rows `handle` will read."""
         if request.items_from:
-            probe.expect_items(request.items_from, SLICE_ITEMS, self._share.step_size(SLICE_BYTES))
+            items, reads_around = self._step(archive_reads.SLICE_ITEMS), self._may_read_around(hosted)
+            probe.expect_items(request.items_from, items, SLICE_BYTES, reads_around=reads_around)
         elif request.verify:
-            self.copies.peek(hosted).expect_step(self._share.step_size(STEP_ROWS), probe)
+            self.copies.peek(hosted).expect_step(self._step(STEP_ROWS), probe)
         elif request.changes:
             expect_changes(request.after, probe)
+
+    def _step(self, rows: int) -> int:
+        """Return the rows for one request. Beside clients they are only halved, since a request itself costs much."""
+        return max(1, rows // 2) if self._share.has_clients() else rows
+
+    def _may_read_around(self, hosted: HostedReplica) -> bool:
+        """Return whether to read more pages than the slice needs. They must stay until used, and delay no client."""
+        return hosted.store.space().file <= hosted.pages.memory_bytes and not self._level.slows(NodeJob.BACKUPS)
 
     def must_give_up(self, feed: Feed) -> bool:
         """Return whether this feed must give up its backlog.

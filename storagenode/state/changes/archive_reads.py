@@ -27,15 +27,15 @@ SLICE_BYTES: Final = 384 << 10
 """A slice becomes one block of the archive, which a restore unpacks in one turn."""
 
 
-def item_slice(store: StoreRows, start: bytes, size_max: int) -> storage_pb2.ArchiveRows:
-    """Return the items from a row key on, until they reach `size_max` bytes."""
+def item_slice(store: StoreRows, start: bytes, items_max: int) -> storage_pb2.ArchiveRows:
+    """Return so many items from a row key on, or fewer if they reach `SLICE_BYTES`."""
     rows, size, more = [], 0, False
     with closing(store.scan(start, b"")) as found:
         for key, stored in found:
-            codec.verify(key, stored)
+            codec.opened(key, stored)  # verifies it
             rows.append((key, stored))
             size += len(stored)
-            if more := len(rows) >= SLICE_ITEMS or size >= size_max:
+            if more := len(rows) >= items_max or size >= SLICE_BYTES:
                 break
     data = msgspec.msgpack.encode(rows)
     return storage_pb2.ArchiveRows(rows=data, crc=crc32(data), more=more, last_key=rows[-1][0] if rows else b"")

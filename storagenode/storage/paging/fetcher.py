@@ -11,7 +11,7 @@ import asyncio
 from collections import deque
 from collections.abc import Callable, Iterable
 from enum import Enum
-from functools import partial
+from functools import cached_property, partial
 from typing import Final
 
 from trizone.cluster.runtime.clock import Clock
@@ -92,6 +92,7 @@ class PageFetcher:
         stores: Callable[[], Iterable[Store]],
         on_wait: Callable[[], object],
         page_faults: Callable[[], int],
+        memory_bytes: Callable[[], int] = lambda: 0,
     ) -> None:
         self.is_cold = False
         """Whether the node has lacked pages within the last `COLD_S`."""
@@ -104,6 +105,7 @@ class PageFetcher:
         self._stores = stores
         self._on_wait = on_wait
         self._page_faults = page_faults
+        self._find_memory = memory_bytes
         self._queues: dict[tuple[StorePages, FetchPurpose], deque[PageFetch]] = {}  # in the order of their turns
         self._open: dict[StorePages, None] = {}
         self._lanes = 0
@@ -131,6 +133,11 @@ class PageFetcher:
     def client_waits(self) -> int:
         """How often requests and applies have waited for pages."""
         return self.waits[FetchPurpose.REQUEST] + self.waits[FetchPurpose.APPLY]
+
+    @cached_property
+    def memory_bytes(self) -> int:
+        """The most memory that the node and the stores' pages may take."""
+        return self._find_memory()
 
     def hanging_for(self) -> float:
         """Return for how many seconds the oldest batch of reads has been running."""

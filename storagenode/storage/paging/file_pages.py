@@ -59,7 +59,7 @@ class FilePages(EvictablePages):
             self._branches.clear()
         search = TreeSearch(file, self._shape[1], self._branches)
         left = search.unfinished(lookups)
-        return set(search.missing), left
+        return {*search.missing, *search.around}, left
 
     def read(self, extents: Sequence[Extent]) -> None:
         """Bring pages into memory. LMDB's own read meets any error again."""

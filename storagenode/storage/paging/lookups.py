@@ -34,6 +34,8 @@ class RowRange(NamedTuple):
     reverse: bool = False
     goes_on: bool = True
     """Whether the rows after these are likely to be read next, so that reading ahead pays."""
+    reads_around: bool = False
+    """Whether the whole store will be read and fits into memory, so that the pages beside a missing leaf pay too."""
 
 
 class BranchRun(NamedTuple):

@@ -91,9 +91,11 @@ class RowProbe:
         """Expect a read of a range."""
         self._expected += _lookups_of_range(rows)
 
-    def expect_items(self, start: bytes, rows: int, size: int) -> None:
+    def expect_items(self, start: bytes, rows: int, size: int, *, reads_around: bool = False) -> None:
         """Expect a slice of a scan over all items, from a row key on. The scan may look at one more."""
-        self.expect_range(RowRange(*layout.row_range(start, b""), rows + 2, size + size // 4))
+        self.expect_range(
+            RowRange(*layout.row_range(start, b""), rows + 2, size + size // 4, reads_around=reads_around)
+        )
 
     def expect_walk(self, walk: RowWalk | None, rows: int) -> None:
         """Expect the next slice of a walk, or the first of a new one."""

@@ -30,6 +30,8 @@ AHEAD_LEAVES: Final = EXTENT_PAGES_MAX
 """A read that goes on and lacks a leaf fetches at least so many."""
 RUN_LEAVES, RUN_AHEAD_PAGES = 4, 2 * EXTENT_PAGES_MAX
 """So many consecutive leaves show a store in key order, of which so many pages are then read unseen."""
+AROUND_PAGES: Final = 10
+"""A volume of 3,000 IOPS and 125 MB/s reads so many consecutive pages in the time of one request."""
 KEPT_BRANCHES_MAX: Final = 32
 VALUE_BYTES_MAX: Final = 4 << 20
 DEPTH_MAX: Final = 32
@@ -94,6 +96,8 @@ class TreeSearch:
         """`branches` keeps the first branch pages that were found in memory, for further searches of the same tree."""
         self._branches = branches
         self.missing: list[int] = []
+        self.around: list[int] = []
+        """Further absent pages, each of which the read of a missing leaf can bring along."""
         self._file = file
         self._shape = shape
         self._ahead = range(0)
@@ -251,6 +255,8 @@ class TreeSearch:
                 budget.pass_missing_leaf()
                 if wanted.goes_on:
                     self._read_on(number, step)
+                if wanted.reads_around:
+                    self._read_around(number)
             else:
                 indexes = range(_count(leaf))[::step]
                 if not passed:
@@ -278,6 +284,11 @@ class TreeSearch:
             first = number if step > 0 else max(0, number - RUN_AHEAD_PAGES)
             self._ahead = range(first, min(first + RUN_AHEAD_PAGES, self._shape.last_page + 1))
             self.missing += self._file.absent(first, len(self._ahead))
+
+    def _read_around(self, number: int) -> None:
+        """Want the absent pages after a missing one too. A page in memory ends them, since it would split the read."""
+        absent = self._file.absent(number, min(AROUND_PAGES, self._shape.last_page + 1 - number))
+        self.around += (page for offset, page in enumerate(absent) if page == number + offset)
 
     def _reaches_end(self, leaf: bytes, indexes: range, budget: _RangeBudget) -> bool:
         """Check these rows of a leaf as far as the budget goes. Return whether one lies beyond the range."""

@@ -1,4 +1,4 @@
-"""What the kernel tells about the machine: its boot, its clock and its cores."""
+"""What the kernel tells about the machine: its boot, its clock, its cores and its memory."""
 
 from __future__ import annotations
 
@@ -51,6 +51,18 @@ def boot_session() -> str:
 def usable_cores() -> set[int]:
     """The numbers of the cores that this process may run on."""
     return os.sched_getaffinity(0) if hasattr(os, "sched_getaffinity") else set(range(os.cpu_count() or 1))
+
+
+def usable_memory(cgroups: Path = Path("/sys/fs/cgroup"), membership: str = "/proc/self/cgroup") -> int:
+    """The bytes that this process and its page cache may take: the machine's, or its cgroups' lowest limit."""
+    limits = [os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE")]
+    for line, *_ in _rows(membership):
+        _, controllers, path = line.split(":", 2)
+        if controllers in ("", "memory"):  # version 2 names no controllers
+            name, own = "memory.limit_in_bytes" if controllers else "memory.max", Path(path.lstrip("/"))
+            files = (cgroups / controllers / group / name for group in (own, *own.parents))
+            limits += (int(row[0]) for file in files for row in _rows(str(file)) if row[0].isdigit())
+    return min(limits)
 
 
 def idle_seconds() -> float:

@@ -139,7 +139,12 @@ class MincoreFile(CachedFile):
 
     def absent(self, first: int, count: int) -> list[int]:
         """Return those of some consecutive pages that are not in memory."""
-        return [number for number in range(first, first + count) if not self._has(number * self.page_bytes)]
+        size = self.page_bytes
+        if count == 1 or size != mmap.PAGESIZE or count > size:
+            return [number for number in range(first, first + count) if not self._has(number * size)]
+        self._ask(first * size, count * size)
+        flags = ctypes.string_at(self._buffer, count)
+        return [number for number, flag in enumerate(flags, first) if not flag & 1]
 
     def _has_come(self, offset: int) -> bool:
         flag = ctypes.create_string_buffer(1)
@@ -147,11 +152,15 @@ class MincoreFile(CachedFile):
         return is_known and bool(flag.raw[0] & 1)
 
     def _has(self, offset: int) -> bool:
-        if offset >= self._mapped_bytes:
-            self._map(max(offset + self.page_bytes, os.fstat(self._descriptor).st_size))
-        if _libc.mincore(self._address + offset - offset % mmap.PAGESIZE, 1, self._buffer):
-            raise OSError(ctypes.get_errno(), "mincore has failed")
+        self._ask(offset, 1)
         return bool(self._buffer[0][0] & 1)
+
+    def _ask(self, offset: int, size: int) -> None:
+        """Fill the buffer with a byte for each of the system's pages in a range. Its lowest bit says: in memory."""
+        if offset + size > self._mapped_bytes:
+            self._map(max(offset + max(size, self.page_bytes), os.fstat(self._descriptor).st_size))
+        if _libc.mincore(self._address + offset - offset % mmap.PAGESIZE, size, self._buffer):
+            raise OSError(ctypes.get_errno(), "mincore has failed")
 
     def _map(self, size: int) -> None:
         self._unmap()

@@ -18,6 +18,7 @@ from trizone.cluster.wire import storage_pb2
 from trizone.dynamo import codec
 from trizone.dynamo.change import encode_change
 from trizone.storagenode.state.blocks import BlockWrites, expect_block
+from trizone.storagenode.state.changes.archive_reads import item_slice
 from trizone.storagenode.state.changes.slices import expect_changes, read_changes
 from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.integrity.verification import Verification, expect_step
@@ -188,6 +189,21 @@ def test_a_walk_fetches_all_its_pages_and_needs_few_reads_for_scattered_ones(tmp
             reads += len(cold.fetch(forecast := partial(expect_step, verification, 256)))
             cold.check(forecast, lambda: has_passed.append(verification.step(256)), 0)
     assert 0 < reads < cold.pages / 5  # the branches of such long keys take most of them
+
+
+def test_a_copy_of_a_store_that_fits_into_memory_needs_under_half_the_reads(tmp_path):
+    cold, reads = ColdStore(tmp_path), {}
+    for reads_around in (False, True):
+        cold.evict()
+        reads[reads_around] = 0
+        for first in range(0, len(SORTED), 50):
+            start = SORTED[first]
+            forecast = partial(RowProbe.expect_items, start=start, rows=50, size=1 << 20, reads_around=reads_around)
+            reads[reads_around] += len(cold.fetch(forecast))
+            found = cold.check(forecast, partial(item_slice, cold.store, start, 50), 0)
+            assert found.last_key == SORTED[first + 49]
+    cold.store.close()
+    assert reads[True] < reads[False] / 2
 
 
 def test_a_walk_that_waits_for_the_disk_has_its_next_pages_fetched(tmp_path):
