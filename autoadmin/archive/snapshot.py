@@ -37,6 +37,8 @@ from trizone.dynamo.errors import ApiError
 FIRST_STEP_S: Final = 1.0
 """The first step waits so long for a small table, whose backup is then finished before its request is answered."""
 RETRY_MIN_S, RETRY_MAX_S = 0.25, 2.0
+REFUSED_PAUSE_S: Final = 1.0
+"""While the archive refuses runs, all parts together read only one in this time."""
 RECORD_S: Final = 10.0
 UNRECORDED_SHARE: Final = 1 / 16
 """The most of a table that is uploaded and not recorded, or else one run. A failover repeats no more than that.
@@ -78,6 +80,8 @@ class SnapshotCopy:
         self._turns = NodeTurns()
         self._failures: dict[PartCopy, str] = {}  # of the parts whose last step has failed
         self._error: Exception | None = None  # one that no storage node has caused, until `step` raises it
+        self._is_refused = False  # whether the last upload has failed
+        self._refused_turn = asyncio.Lock()
         self._advanced = asyncio.Event()
         self._recorded_at = context.clock.boottime()
         self._uploading = 0  # bytes
@@ -246,6 +250,9 @@ class SnapshotCopy:
         async with self._turns.take(leader) as node:
             has_gone_back = False
             while not (part.is_read or has_gone_back) and leader() == node:
+                async with self._refused_turn:
+                    if self._is_refused:
+                        await asyncio.sleep(REFUSED_PAUSE_S)
                 async with shared.take(leader):
                     has_gone_back = not await part.step(self._upload)
                 self._failures.pop(part, None)
@@ -274,11 +281,14 @@ class SnapshotCopy:
             if not await wait_at_most(self._has_room, RECORD_WAIT_S) and self._lacking():
                 self.run_ahead()
         self._uploading += size
+        run = None
         try:
-            return await self._writer.put_run(builder)
+            run = await self._writer.put_run(builder)
         finally:
+            self._is_refused = run is None
             self._uploading -= size
             self._wake_uploads()
+        return run
 
     def _wake_uploads(self) -> None:
         self._is_held_up = False

@@ -11,8 +11,8 @@ from trizone.autoadmin.archive import snapshot_part
 from trizone.autoadmin.archive.writer import TableWriter
 from trizone.cluster.archive.records import BACKUPS
 
-ITEMS = 400
-"""They fill about fifty of the stories' runs."""
+ITEMS, RUN_ITEMS = 400, 8
+"""Those of the table, and those that fill one of the stories' runs."""
 
 
 async def fill(copy, count=ITEMS, table=TABLE):

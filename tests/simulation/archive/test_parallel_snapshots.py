@@ -8,6 +8,7 @@ import pytest
 
 from tests.simulation.archive.snapshots import (
     ITEMS,
+    RUN_ITEMS,
     archiver_of,
     assert_finishes,
     begin_backup,
@@ -16,7 +17,7 @@ from tests.simulation.archive.snapshots import (
     partitions_of,
     traffic_of,
 )
-from tests.simulation.archive.stories import folder_of, problems, run
+from tests.simulation.archive.stories import Disk, folder_of, problems, run
 from tests.simulation.checkers.restores import recovery_request, table_request
 from tests.simulation.cold.pages import Coldness, cold_pages
 from tests.simulation.scenarios.histories import TABLE
@@ -138,6 +139,25 @@ def test_the_children_of_a_split_are_copied_at_once():
     run(story, partitions=1)
 
 
+@pytest.mark.rotating
+def test_a_full_archive_is_offered_one_run_a_second():
+    async def story(copy, _):
+        await fill(copy)
+        with traffic_of(copy, read_s=0.01) as traffic:
+            backup = await begin_backup(copy)
+            assert await traffic.passes(ITEMS // 4)
+            disk = Disk(copy.world.store, "reserve")
+            await asyncio.sleep(3)
+            before = traffic.uploaded
+            await asyncio.sleep(10)
+            assert 0 < traffic.uploaded - before <= 11 * RUN_ITEMS
+            assert "full" in problems(copy)
+            disk.state = "ample"
+            await assert_finishes(copy, backup)
+
+    run(story, partitions=18)
+
+
 def test_a_small_table_has_one_run_however_many_partitions():
     async def story(copy, _):
         await copy.note_moment()
@@ -151,7 +171,7 @@ def test_a_long_verification_ends_although_changes_are_confirmed_meanwhile(monke
 
     async def story(copy, _):
         await fill(copy)
-        with traffic_of(copy) as traffic, patch("trizone.storagenode.storage.lmdb_walks.FILE_ORDER_BYTES_MIN", 1 << 30):
+        with traffic_of(copy) as traffic:
             await copy.call("UpdateContinuousBackups", **recovery_request(TABLE))
             assert await traffic.passes(ITEMS - 20)
 

@@ -22,6 +22,7 @@ from tests.simulation.scenarios.histories import TABLE, ClusterCopy
 from tests.support.waiting import until
 from trizone.autoadmin.archive import snapshot, snapshot_part
 from trizone.cluster.archive.records import BACKUPS
+from trizone.cluster.features import Feature
 from trizone.storagenode.feeds.archive_feed import ArchiveFeed
 
 pytestmark = pytest.mark.extended
@@ -75,6 +76,20 @@ def test_three_failovers_add_at_most_a_fifth_to_a_backup(partitions, encrypted):
         assert await copy.restored("RestoreTableFromBackup", BackupArn=arn) == backup[1]
 
     run(story, auto_admins=3, partitions=partitions, encrypted=encrypted)
+
+
+@pytest.mark.rotating
+def test_nothing_is_recorded_while_an_older_release_may_lead():
+    async def story(copy, _):
+        await fill(copy)
+        with traffic_of(copy) as traffic:
+            backup = await begin_backup(copy)
+            assert await traffic.passes(ITEMS // 2)
+            assert archiver_of(copy).manifest.unfinished is None
+            await fail_over(copy)
+            await assert_finishes(copy, backup)
+
+    run(story, feature_level_max=Feature.RESUMED_BACKUPS - 1)
 
 
 def test_the_snapshot_of_a_recovery_window_resumes_and_counts_its_earlier_items():
@@ -183,8 +198,9 @@ def test_the_sweep_spares_a_run_whose_upload_takes_long():
 @pytest.mark.parametrize("lost", ["list", "run", "scrubbed run"])
 def test_damage_to_an_unfinished_snapshot_is_copied_again(lost):
     async def story(copy, objects):
-        with traffic_of(copy) as traffic, logged_errors():
+        with traffic_of(copy) as traffic:
             backup = await half_done(copy, traffic)
+            folder = folder_of(copy)
             await copy.cluster.auto_admin.crash()
             name = (await folder.manifest()).unfinished.lists[0].name
             if lost != "list":
@@ -198,16 +214,7 @@ def test_damage_to_an_unfinished_snapshot_is_copied_again(lost):
         # Only a read-back would find the run's loss, after a whole snapshot.
         assert (traffic.uploaded >= 2 * ITEMS) == (lost == "run")
 
-    async def whole(copy, objects):
-        nonlocal folder
-        await copy.back_up()
-        await copy.delete_backup()
-        await asyncio.sleep(2)
-        folder = folder_of(copy)
-        await story(copy, objects)
-
-    folder = None
-    run(whole)
+    run(story)
 
 
 def test_a_snapshot_begins_again_after_a_gap_in_the_changes(monkeypatch):
@@ -230,7 +237,9 @@ def test_a_snapshot_begins_again_after_a_gap_in_the_changes(monkeypatch):
             await assert_finishes(copy, await begin_backup(copy))
         assert not {run.name for run in await runs_of_snapshot(copy)}.intersection(outdated)
 
-    run(story)
+    with logged_errors() as errors:  # a backup's count would reject the snapshot too, with an error
+        run(story)
+    assert errors == []
 
 
 @pytest.mark.rotating
@@ -277,8 +286,7 @@ def test_a_copy_of_the_cluster_does_not_resume_a_snapshot_with_writes_that_it_la
         finally:
             await other.cluster.close()
 
-    with logged_errors():
-        run(story, archive_interval=60)
+    run(story, partitions=12, archive_interval=60)
 
 
 @pytest.mark.rotating
