@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+from collections import defaultdict
 from collections.abc import AsyncIterator, Awaitable, Callable
 from typing import Final
 
@@ -141,6 +142,9 @@ class ArchiverContext:
         self._yields = False  # whether the bytes being paced came from a busy node
         self._upload_at = float("-inf")  # the boot time of the last booked upload
         self._pace = Pace(settings.archive_bytes_per_second, clock, lambda: self._yields)
+        self._busy_paces: defaultdict[int, Pace] = defaultdict(
+            lambda: Pace(settings.archive_bytes_per_second, clock, lambda: True)
+        )
         self.share = TimeShare(clock, calls.nodes_have_clients, JOBS_SHARE)
 
     async def pace(self, size: int, *, busy: bool = False) -> None:
@@ -148,14 +152,16 @@ class ArchiverContext:
         self._yields = busy
         await self._pace.take(size)
 
-    async def pace_backup(self, size: int, *, busy: bool = False) -> None:
-        """Wait as `pace` does, but only if the node is `busy`, or the operator has set the rate limit.
+    async def pace_backup(self, size: int, *, busy: bool = False, node: int = 0) -> None:
+        """Wait as `pace` does if the operator has set the rate limit. Otherwise only a `busy` node has one, its own.
 
         By default, snapshots and backups thus run at full speed while they disturb no client.
         """
         with Activity.working():
-            if busy or self.settings.archive_limits_idle:
+            if self.settings.archive_limits_idle:
                 await self.pace(size, busy=busy)
+            elif busy:
+                await self._busy_paces[node].take(size)
 
     def book_upload(self, lag_s: float) -> float:
         """Reserve a time for one small upload, and return the seconds until then. A second's worth may go at once.

@@ -63,7 +63,7 @@ async def inherited_manifest(claim: FolderClaim, table: int) -> TableManifest:
         found = await _last_own_manifest(claim, TableFolder(claim.store, parent, table))
         if found is not None:
             cursors = {key: replace(cursor, inherited=True) for key, cursor in found.cursors.items()}
-            # The parent's unfinished snapshot may have writes that this cluster lacks.
+            # Work in progress begins again: the parent may sweep its objects before they are copied.
             return replace(found, cursors=cursors, inherited=True, unfinished=None, counted=None, counting=None)
     return TableManifest()
 

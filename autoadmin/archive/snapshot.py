@@ -254,7 +254,7 @@ class SnapshotCopy:
                     if self._is_refused:
                         await asyncio.sleep(REFUSED_PAUSE_S)
                 async with shared.take(leader):
-                    has_gone_back = not await part.step(self._upload)
+                    has_gone_back = not await part.step(self._upload, node)
                 self._failures.pop(part, None)
                 if self.needs_record:
                     self._wake()

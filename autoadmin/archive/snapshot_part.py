@@ -111,8 +111,8 @@ class PartCopy:
         unverified = self.progress.unverified
         return unverified.start if unverified else self.progress.position
 
-    async def step(self, upload: Callable[[RunBuilder], Awaitable[Run]]) -> bool:
-        """Read about one run of items and upload it. Return False if the part had to go back instead.
+    async def step(self, upload: Callable[[RunBuilder], Awaitable[Run]], node: int = 0) -> bool:
+        """Read about one run of items from `node`, and upload it. Return False if the part had to go back instead.
 
         Each request either reads a page of items or, once that is due, advances the leader's verification. Raises
         ApiError and the errors of `upload`, and can then be repeated.
@@ -138,14 +138,14 @@ class PartCopy:
                 return False
             if found.verifying:  # the leader has not finished its verification
                 checked += VERIFY_STEP_BYTES
-                await context.pace_backup(VERIFY_STEP_BYTES, busy=found.busy)
+                await context.pace_backup(VERIFY_STEP_BYTES, busy=found.busy, node=node)
             elif verifies:  # the store is intact
                 unverified = None
             else:
                 if found.last_key:  # the page is not empty
                     builder.add(found.rows, start, found.last_key)
                     await steps.rest()
-                    await context.pace_backup(len(found.rows), busy=found.busy)
+                    await context.pace_backup(len(found.rows), busy=found.busy, node=node)
                 self.seen[KeyRange(page.partition.low, page.partition.high)] = found.position
                 start = page.rest.low if page.rest else ALL_KEYS.high
                 size, items = unverified.size + len(found.rows), unverified.items + row_count(found.rows)

@@ -263,7 +263,8 @@ class AutoAdminSettings(Settings, frozen=True, kw_only=True, forbid_unknown_fiel
     archive_interval: Annotated[float, Meta(gt=0, le=20)] = 1.0
     """Seconds between two uploads of a table's changes to the archive."""
     archive_bytes_per_second: Bytes = 32 << 20
-    """The rate limit for backups and for scrubbing the archive."""
+    """The rate limit for backups and for scrubbing the archive. A quarter of it holds for what is read from busy nodes:
+    for each of them, or with `archive_limits_idle` for all together."""
     archive_limits_idle: bool = False
     """Whether that limit also holds for the backups of an idle cluster. Setting `archive_bytes_per_second`, to any
     value, makes this true by default."""

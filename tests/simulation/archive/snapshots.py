@@ -11,8 +11,8 @@ from trizone.autoadmin.archive import snapshot_part
 from trizone.autoadmin.archive.writer import TableWriter
 from trizone.cluster.archive.records import BACKUPS
 
-ITEMS, RUN_ITEMS = 400, 8
-"""Those of the table, and those that fill one of the stories' runs."""
+ITEMS, RUN_ITEMS_MAX = 400, 12
+"""Those of the table, and the most in one of the stories' runs."""
 
 
 async def fill(copy, count=ITEMS, table=TABLE):
@@ -100,9 +100,9 @@ class Traffic:
 def traffic_of(copy, read_s=0.1, store_s=0.01):
     traffic, of_snapshots = Traffic(copy, read_s), set()
 
-    async def step(part, upload, real=snapshot_part.PartCopy.step):
+    async def step(part, *arguments, real=snapshot_part.PartCopy.step):
         of_snapshots.add(asyncio.current_task())
-        return await real(part, upload)
+        return await real(part, *arguments)
 
     async def put_run(writer, builder, real=TableWriter.put_run):
         traffic.uploaded += builder._rows * (asyncio.current_task() in of_snapshots)

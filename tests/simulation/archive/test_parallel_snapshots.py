@@ -8,7 +8,7 @@ import pytest
 
 from tests.simulation.archive.snapshots import (
     ITEMS,
-    RUN_ITEMS,
+    RUN_ITEMS_MAX,
     archiver_of,
     assert_finishes,
     begin_backup,
@@ -23,7 +23,9 @@ from tests.simulation.cold.pages import Coldness, cold_pages
 from tests.simulation.scenarios.histories import TABLE
 from tests.support.waiting import until
 from trizone.autoadmin.archive import context, node_turns
+from trizone.cluster.runtime.pace import BUSY_RATE
 from trizone.dynamo.errors import unavailable
+from trizone.storagenode.core.load_level import LoadGauge, NodeJob
 from trizone.storagenode.feeds import archive_feed
 from trizone.storagenode.state.changes import archive_reads
 
@@ -140,6 +142,21 @@ def test_the_children_of_a_split_are_copied_at_once():
 
 
 @pytest.mark.rotating
+def test_each_busy_node_has_its_own_rate_unless_the_operator_has_set_one_for_all():
+    async def story(copy, _):
+        await fill(copy)
+        with patch.object(LoadGauge, "slows", lambda _, job, **__: job is NodeJob.BACKUPS):
+            began = now()
+            await assert_finishes(copy, await begin_backup(copy))
+            return now() - began
+
+    limit = {"partitions": 3, "archive_bytes_per_second": 40_000}
+    for_all, for_each = (run(story, archive_limits_idle=is_set, **limit) for is_set in (True, False))
+    assert for_all > ITEMS * 500 / (40_000 * BUSY_RATE)
+    assert for_all / 4 < for_each < for_all / 2
+
+
+@pytest.mark.rotating
 def test_a_full_archive_is_offered_one_run_a_second():
     async def story(copy, _):
         await fill(copy)
@@ -150,7 +167,7 @@ def test_a_full_archive_is_offered_one_run_a_second():
             await asyncio.sleep(3)
             before = traffic.uploaded
             await asyncio.sleep(10)
-            assert 0 < traffic.uploaded - before <= 11 * RUN_ITEMS
+            assert 0 < traffic.uploaded - before <= 11 * RUN_ITEMS_MAX
             assert "full" in problems(copy)
             disk.state = "ample"
             await assert_finishes(copy, backup)
