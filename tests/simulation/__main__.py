@@ -26,6 +26,7 @@ from tests.simulation.identity.scenario import draw_identity, run_identity
 from tests.simulation.reach.handlers import entered_in, node_handlers, record_to, report
 from tests.simulation.room.scenario import draw_runaway, run_runaway
 from tests.simulation.scenarios.backups import BackupsPlan, run_backups
+from tests.simulation.scenarios.busy_backups import draw_busy_backups, run_busy_backups
 from tests.simulation.scenarios.clocks import draw_clocks, run_clocks
 from tests.simulation.scenarios.encryption import draw_encryption, run_encryption
 from tests.simulation.scenarios.lazy import draw_lazy, run_lazy
@@ -68,6 +69,7 @@ SCENARIOS = {
     "links": (draw_links, run_links),
     "cold": (draw_cold, run_cold),
     "runaway": (draw_runaway, run_runaway),
+    "busy-backups": (draw_busy_backups, run_busy_backups),
 }
 """For each, the plan of a seed and the function that runs it."""
 HUNG_S = 1800
@@ -82,7 +84,8 @@ def main() -> int:
         default="storm",
         help="one cluster, several, a strong table, many splits, overload, triggers, backups, loads, keys, vectors, "
         "size, lazy partitions, wrong clocks, short storms that aim at recovery, clones and moves, sick nodes, "
-        "failing links, cold pages, distant zones, a table that fills the disks, or absent and restored regions",
+        "failing links, cold pages, distant zones, a table that fills the disks, "
+        "backups under faults, or absent and restored regions",
     )
     parser.add_argument("--first", type=int, default=1, help="the first seed")
     parser.add_argument("--count", type=int, default=20, help="how many seeds")

@@ -6,6 +6,7 @@ import pytest
 
 from tests.simulation.harness.shape import Shape
 from tests.simulation.scenarios.backups import BackupsPlan, run_backup_storm, run_copies
+from tests.simulation.scenarios.busy_backups import draw_busy_backups, run_busy_backups
 from tests.support.mutants.patches import edited, nothing_async, replaced
 from tests.support.mutants.registry import Mutants
 from tests.support.mutants.suites import MutantTests
@@ -49,6 +50,13 @@ MUTANTS.add(
 @pytest.mark.parametrize("seed", tiered(slow=[10], soak=range(3, 25)))
 def test_restores_match_the_history_under_all_faults(seed):
     outcome = run_backup_storm(seed)
+    assert not outcome.violations, outcome.report()
+    assert outcome.tally.events["restores compared"]
+
+
+@pytest.mark.parametrize("seed", tiered(extended=[7], slow=range(1, 7), soak=range(8, 201)))
+def test_backups_restore_exactly_after_kills_splits_and_deleted_tables(seed):
+    outcome = run_busy_backups(seed, draw_busy_backups(seed))
     assert not outcome.violations, outcome.report()
     assert outcome.tally.events["restores compared"]
 

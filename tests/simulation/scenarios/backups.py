@@ -79,7 +79,7 @@ def run_backups(seed, plan=BackupsPlan()):
 
 
 def run_copies(seed):
-    with small_sizes(), _remembered_counts(seed), _exact_counts() as miscounts:
+    with small_sizes(), remembered_counts(seed), exact_counts() as miscounts:
         run = run_histories(seed, encrypted=_is_encrypted(seed))
     writes, messages = (
         sum(len(copy.states) for copy in run.copies),
@@ -90,19 +90,19 @@ def run_copies(seed):
 
 
 def run_backup_storm(seed, plan=BackupsPlan()):
-    with small_sizes(), _remembered_counts(seed), _exact_counts() as miscounts:
+    with small_sizes(), remembered_counts(seed), exact_counts() as miscounts:
         outcome = run_scenario(lambda folder: _Backups(seed, plan, folder)).outcome()
     outcome.violations += miscounts
     return outcome
 
 
-def _remembered_counts(seed):
+def remembered_counts(seed):
     """Have four of five seeds build each backup's count on the last one, as large tables do."""
     return patch.object(read_back, "ALWAYS_READ_BYTES", 0 if seed % 5 else read_back.ALWAYS_READ_BYTES)
 
 
 @contextmanager
-def _exact_counts():
+def exact_counts():
     """A new snapshot would hide it if the archive and the nodes counted differently."""
     reasons, distrust = [], BackupKeeper._reject_snapshot
 
