@@ -177,19 +177,21 @@ def _backups(archive: admin_pb2.ArchiveStatus) -> Iterable[GaugeMetricFamily]:
     if archive.backup_records_bytes:
         yield _gauge("catalog_backups_bytes", "What backups take of the catalog.", archive.backup_records_bytes)
         yield _gauge("catalog_backups_quota_bytes", "What backups may take of the catalog.", archive.backup_quota_bytes)
+    if not archive.HasField("backup_age_s"):
+        return
     partial = archive.partial_backup
-    if archive.HasField("backup_age_s"):
-        yield _gauge("backup_tables_lacking", "Tables that the newest scheduled backup lacks.", partial.tables)
+    yield _gauge("backup_tables_lacking", "Tables that the newest scheduled backup lacks.", partial.tables)
+    age = GaugeMetricFamily("trizone_autoadmin_backup_partial_age_seconds", "That backup's age, if it lacks any.")
     if partial.tables:
-        yield _gauge("backup_partial_age_seconds", "The age of the newest scheduled backup, if partial.", partial.age_s)
-        family = GaugeMetricFamily(
-            "trizone_autoadmin_backup_table_age_seconds",
-            "The age of the last good backup of a table that it lacks, for the oldest of those.",
-            labels=("table",),
-        )
-        for table, age_s in sorted(partial.table_ages_s.items()):
-            family.add_metric((table,), age_s)
-        yield family
+        age.add_metric((), partial.age_s)
+    table_ages = GaugeMetricFamily(
+        "trizone_autoadmin_backup_table_age_seconds",
+        "The age of the last good backup of a table that it lacks, for the oldest of those.",
+        labels=("table",),
+    )
+    for table, age_s in sorted(partial.table_ages_s.items()):
+        table_ages.add_metric((table,), age_s)
+    yield from (age, table_ages)
 
 
 def _gauge(name: str, help: str, value: float) -> GaugeMetricFamily:  # noqa: A002

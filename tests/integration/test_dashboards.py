@@ -59,7 +59,8 @@ def declared_without_series(data: Path) -> set[str]:
     for role in ("storagenode", "autoadmin"):
         with urlopen(f"http://{targets[role][0]}/metrics") as page:
             pages += page.read().decode()
-    return set(re.findall(r"# TYPE (\w+_(?:link_broken|error_position|repair_stalled_seconds)) ", pages))
+    in_trouble = "link_broken|error_position|repair_stalled_seconds|backup_partial_age_seconds|backup_table_age_seconds"
+    return set(re.findall(rf"# TYPE (\w+_(?:{in_trouble})) ", pages))
 
 
 async def fail_a_call_of_the_cache(data: Path) -> None:
