@@ -6,7 +6,8 @@ The *head* stays readable. It is an item's header, which is all that the row sum
 version, which its tally needs. Its version byte is 0x81 in place of 1, and marks the value as deflated.
 
 The head's checksum is still that of the plain value, so it also proves the inflating right. The second one only lets a
-read verify its neighbours without inflating them. Streams may differ between machines, so nothing may compare them.
+read verify its neighbours, and a job a whole store, without inflating them. Streams may differ between machines, so
+nothing may compare them.
 """
 
 from __future__ import annotations
@@ -88,6 +89,14 @@ def is_intact_deflated(key: bytes, value: bytes) -> bool:
         return False
     checksum = crc32(value[end + _CRC_BYTES :], crc32(key + value[:end]))
     return checksum.to_bytes(_CRC_BYTES, "little") == value[end : end + _CRC_BYTES]
+
+
+def intact_item_header(key: bytes, value: bytes) -> bytes:
+    """Return the plain header of a deflated item that passes `is_intact_deflated`; for any other value, no bytes."""
+    head, checksum = value[: codec.HEADER_SIZE], value[codec.HEADER_SIZE : _ITEM_STREAM_AT]
+    if head[:1] != _DEFLATED or crc32(value[_ITEM_STREAM_AT:], crc32(key + head)).to_bytes(4, "little") != checksum:
+        return b""
+    return _PLAIN + head[1:]
 
 
 def _inflated(stream: bytes) -> bytes:

@@ -245,6 +245,10 @@ class LmdbStore:
         """
         return self._form().plain_rows(rows) if self.encrypted or self._is_deflated else rows
 
+    def _decrypted(self, rows: Rows) -> Rows:
+        """Do what `_plain_rows` does, but leave deflated rows as they are."""
+        return self.keys.decrypt_all(rows) if self.encrypted else rows
+
     def _form(self) -> RowForm:
         return RowForm(self.keys if self.encrypted else None, self._is_deflated)
 
@@ -371,7 +375,7 @@ class LmdbStore:
         return self._reader_for(walk).next_slice(rows_max, self._walk_lock)
 
     def _reader_for(self, walk: RowWalk) -> WalkReader:
-        return WalkReader(walk, self._environment, self.keys, self._plain_rows)
+        return WalkReader(walk, self._environment, self.keys, self._plain_rows if walk.inflates else self._decrypted)
 
     def operation_ids(self, first_position: int = 0) -> Generator[OperationIdRow, None, None]:
         """Yield the operation id rows that begin at `first_position` or later, in order of position."""

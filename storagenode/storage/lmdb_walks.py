@@ -45,7 +45,7 @@ class WalkReader:
     environment: Environment | MemoryEnvironment
     keys: ReplicaKeys
     plain_rows: Callable[[Rows], Rows]
-    """Decrypts and inflates stored rows."""
+    """Decrypts stored rows, and inflates them if the walk `inflates`."""
 
     def freeze(self, row_sum: int) -> None:
         """Bind a new walk to the store's rows as they are now."""

@@ -28,6 +28,7 @@ from trizone.dynamo import codec
 from trizone.dynamo.change import decode_change
 from trizone.storagenode.core.store_errors import DAMAGE, StoreBroken
 from trizone.storagenode.storage import layout
+from trizone.storagenode.storage.deflated_rows import inflate, intact_item_header
 from trizone.storagenode.storage.encrypted_rows import ReplicaKeys, record_in
 from trizone.storagenode.storage.integrity.tallies import BALANCE_SHIFT
 from trizone.storagenode.storage.paging.lookups import RowLookup, RowRange
@@ -43,6 +44,7 @@ _NOT_SUMMED: Final = (layout.CHANGE[0], layout.OPERATION_IDS[0], layout.DEFERRED
 _OWN: Final = layout.META + b"\x00"
 _UNCHECKED_META: Final = (layout.meta_key(b""), layout.TALLY)
 _ITEM: Final = layout.ITEM[0]
+_PLAIN_ITEM: Final = bytes((codec.VERSION,))
 _TOMBSTONE: Final = layout.TOMBSTONE[0]
 SLICE_BYTES_MAX: Final = 4 << 20
 _ALL_LOW: Final = b"\x00"
@@ -137,15 +139,24 @@ class RowCheck:
         return (self.total + (1 << BALANCE_SHIFT - 1)) >> BALANCE_SHIFT
 
     def take(self, rows: Iterable[tuple[bytes, bytes]], rows_max: float = inf, size_max: float = inf) -> bytes | None:
-        """Verify and sum rows. Return the last one's key if it has reached a limit, or None once there are no more."""
+        """Verify and sum rows. Return the last one's key if it has reached a limit, or None once there are no more.
+
+        The rows may be deflated. Such an item is inflated only if it fails the checksum of its stored bytes.
+        """
         last, total, count, size, intact = None, 0, 0, 0, codec.is_intact_item
         for key, value in rows:
-            if key[0] == _ITEM and intact(key[1:], value):  # nearly all rows, so `row_hash` is spelled out
+            if key[0] != _ITEM:
+                header = b""
+            elif value[:1] == _PLAIN_ITEM:
+                header = value[: codec.HEADER_SIZE] if intact(key[1:], value) else b""
+            else:
+                header = intact_item_header(key, value)
+            if header:  # nearly all rows, so `row_hash` is spelled out
                 hashed = _begun()
-                hashed.update(key + value[: codec.HEADER_SIZE])
+                hashed.update(key + header)
                 total += _number(hashed.digest(), "little")
             else:
-                total += self._check(key, value)
+                total += self._check(key, inflate(key, value))
             size += len(key) + len(value)
             count += 1
             if count >= rows_max or size >= size_max:
@@ -191,6 +202,8 @@ class RowWalk:
         """The store was replaced or closed, or a slice has failed: the walk is of no use."""
         self.frozen: FrozenRows | None = None
         """If set, the walk checks these rows, and ignores later writes."""
+        self.inflates = True
+        """Whether it also proves that deflated items inflate to what was written. That can double its time."""
         self.disk_reads = 0
         """The reads that have fetched its pages."""
         self.written_rows = 0

@@ -25,16 +25,21 @@ class Verification:
     """One check of a store. Call `step` until it returns True.
 
     Damage does not heal by itself, so a store that passes has hidden nothing from reads before the first step.
+    Deflated items are verified by the checksum of their stored bytes. Reads and the scrub also inflate them.
     """
 
     def __init__(self, store: Store) -> None:
         self._store = store
-        self.walk = store.begin_walk()
+        self._begin()
+
+    def _begin(self) -> None:
+        self.walk = self._store.begin_walk()
+        self.walk.inflates = False
 
     def step(self, rows: int = STEP_ROWS) -> bool:
         """Check so many more rows, and return whether all have passed. Raises CorruptItem, StoreBroken."""
         if self.walk.void:  # the file has grown, or a verified compact copy has replaced it
-            self.walk = self._store.begin_walk()
+            self._begin()
         walk = self.walk
         if not walk.whole:
             self._store.walk_slice(walk, rows)()  # it returns the work as a function, which runs here at once

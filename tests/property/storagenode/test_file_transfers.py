@@ -130,7 +130,7 @@ def test_sending_leaves_the_page_cache_as_it_was(tmp_path):
         if not (before := cached.absent(20, 200)):
             pytest.skip("the file system is in memory")
         pieces_of(file)
-        assert cached.absent(20, 200) == before
+        assert cached.absent(20, 200) == before == [each for each in range(20, 220) if cached.absent(each, 1)]
 
 
 @pytest.fixture(scope="module")

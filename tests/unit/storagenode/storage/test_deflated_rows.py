@@ -4,7 +4,7 @@ import struct
 import tracemalloc
 import zlib
 from base64 import b64encode
-from contextlib import ExitStack, closing
+from contextlib import ExitStack, closing, suppress
 from random import Random
 
 import pytest
@@ -22,6 +22,7 @@ from tests.support.stored_rows import (
     plain_rows,
     stored_rows,
 )
+from tests.support.walks import verified
 from tests.unit.storagenode.storage.stores import make_stores
 from trizone.cluster.encryption.envelope import TableCipher
 from trizone.cluster.key_range import ALL_KEYS
@@ -284,6 +285,27 @@ def test_a_row_that_does_not_inflate_is_found_by_every_read(node):
     assert damaged_rows(store) == 1
     store.write(WriteBatch(Applied(2), {b"b": item(b"b")}))
     assert damaged_rows(store) == 0
+
+
+def test_a_job_verifies_items_without_inflating_them_and_misses_no_damaged_byte(node, written, monkeypatch):
+    store, key = node.open(), layout.ITEM + b"b"
+    store.write(WriteBatch(Applied(1), written.items, encrypts=written.encrypts))
+    with monkeypatch.context() as patched:
+        patched.delattr(deflated_rows, "_inflated")
+        assert verified(store).damaged_rows == 0
+    stored = stored_rows(store)[key]
+    for at in range(len(stored)):
+        overwrite(store, key, stored[:at] + bytes([stored[at] ^ 1]) + stored[at + 1 :])
+        with suppress(*DAMAGE):
+            verified(store)
+            assert store.get(b"b") == item(b"b"), at  # as after damage to the second checksum alone
+
+
+def test_the_scrub_finds_an_item_that_was_deflated_wrongly(node):
+    store, key = node.open(), layout.ITEM + b"b"
+    store.write(batch())
+    overwrite(store, key, deflate(key, item(b"b")[:-1] + b"!"))
+    assert damaged_rows(store) == 1
 
 
 def test_a_neighbour_with_a_damaged_key_is_found_without_inflating_it(node):
