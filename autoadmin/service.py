@@ -299,7 +299,7 @@ class AutoAdmin:
         return bool(running_recovery(topology)) or self._control.view.has_sole_voter()
 
     def _watch_work(self, catalog: Catalog) -> None:
-        self._work.observe(running_jobs(catalog.topology), self._control.now())
+        self._work.observe((*running_jobs(catalog.topology), *self.archive.work()), self._control.now())
 
     def _record_events(self, wall: float) -> None:
         names = {id_: node.name for id_, node in self.topology.nodes.items()}

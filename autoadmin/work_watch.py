@@ -49,8 +49,7 @@ class WorkWatch:
         before, self._watched = self._watched, {}
         for work in running:
             forecast = before[work.id][1] if work.id in before else Forecast()
-            if work.fraction is not None:
-                forecast.observe(now, work.fraction, work.stage, work.pulse)
+            forecast.observe(now, forecast.fraction if work.fraction is None else work.fraction, work.stage, work.pulse)
             self._watched[work.id] = work, forecast
 
     def to_wire(self, now: float) -> list[admin_pb2.WorkProgress]:

@@ -37,10 +37,12 @@ from trizone.autoadmin.archive.needs import (
     with_dated_backups,
     without_expired_backups,
 )
+from trizone.autoadmin.archive.progress import archive_work
 from trizone.autoadmin.archive.table_archiver import TableArchiver
 from trizone.autoadmin.catalog.changes import Catalog, CatalogChange
 from trizone.autoadmin.consensus.member import NotLeader
 from trizone.autoadmin.executor import Control, Make
+from trizone.autoadmin.work_watch import WorkState
 from trizone.cluster.archive.later_states import ArchivedState, archived_states
 from trizone.cluster.archive.manifest import TableManifest
 from trizone.cluster.archive.records import OWN, ROOTS, ArchiveRoot
@@ -352,6 +354,10 @@ class ArchiveService:
             if archiver is None or archiver.may_hold_plain:  # a folder that was not read yet may hold anything
                 table = self._control.topology.live_table(table_id)
                 yield table.name if table and table.name else f"deleted table {table_id}"
+
+    def work(self) -> Iterator[WorkState]:
+        """Yield the state of the unfinished backups and snapshots."""
+        return archive_work(self._control, self._needs(), self._archiver.tables if self._archiver else {})
 
     def status(self) -> admin_pb2.ArchiveStatus | None:
         """Return the archive's state for `trizone status` and the metrics; None unless this member leads."""

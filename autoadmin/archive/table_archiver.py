@@ -104,6 +104,11 @@ class TableArchiver:
         return self._snapshot
 
     @property
+    def read_items(self) -> int | None:
+        """How many items of a backup are read back; None while none is being read."""
+        return self._backups.read_items
+
+    @property
     def lag_s(self) -> float:
         """The age of the oldest change that the archive may lack."""
         return (self._context.now_ms() - self.manifest.times.calendar_time(self.through)) / 1000

@@ -14,8 +14,8 @@ STALL_S: Final = 60.0
 class Forecast:
     """Follows one piece of work. Times come from any steady clock.
 
-    A *step* is a change of the share that is done. Some say nothing about the speed, and are left out: the first, which
-    may be the jump to a checkpoint; one that goes back or begins a stage; and one that ends a standstill.
+    A *step* is a change of the share that is done. Some say nothing about the speed, and are left out: one that goes
+    back, begins a stage or ends a standstill, and the first within a stage, which may be the jump to a checkpoint.
     """
 
     def __init__(self) -> None:
@@ -37,7 +37,7 @@ class Forecast:
                 weight = exp(-step_s / MEMORY_S)
                 self._gained = self._gained * weight + fraction - self.fraction
                 self._seconds = self._seconds * weight + step_s
-            self._stepped_at, self._alive_at, self._step_s = now, now, step_s
+            self._stepped_at, self._alive_at, self._step_s = now, now, step_s if stage == self._stage else None
         elif pulse != self._pulse:
             self._alive_at = now
         self.fraction, self._stage, self._pulse = fraction, stage, pulse

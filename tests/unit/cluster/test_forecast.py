@@ -25,6 +25,7 @@ def steady(first, last):
         pytest.param([*steady(500, 700), *steady(590, 600)], id="it goes back"),
         pytest.param([*steady(500, 595), *[0.595] * 5_000, *steady(596, 600)], id="after a long outage"),
         pytest.param([*steady(0, 50), *((each, "later") for each in steady(595, 600))], id="a stage is skipped"),
+        pytest.param([0, (0, "later"), *((each, "later") for each in steady(597, 600))], id="a stage resumes"),
     ],
 )
 def test_the_estimate_follows_the_speed(states):
