@@ -14,6 +14,7 @@ COPY_SHARE: Final = 0.8
 """Of a backup's time. The rest is for reading it back."""
 UNFINISHED_MAX: Final = 0.999
 """The counts are estimates, and the last items still have to be verified."""
+ACTIVE_S: Final = 5.0
 COPYING, READING = "copying", "reading back"
 
 
@@ -27,15 +28,17 @@ def archive_work(
         if not (wanted.creating or snapshot):
             continue
         read, problem = (archiver.read_items, archiver.problem) if archiver else (None, "")
+        # Verifying a store copies no items for minutes.
+        pulse = control.now() if archiver and not problem and archiver.activity.idle_s < ACTIVE_S else None
         items = _live_items(control, table_id) or max((each.items for each in wanted.creating.values()), default=0)
         copied = _share(snapshot.copied_items, items) if snapshot and items else None
         for key, backup in wanted.creating.items():
             stage, fraction = COPYING if snapshot else "", None if copied is None else COPY_SHARE * copied
             if read is not None:
                 stage, fraction = READING, COPY_SHARE + (1 - COPY_SHARE) * _share(read, backup.items or items)
-            yield WorkState(key, "backup", backup.table.name, fraction, problem or stage, stage)
+            yield WorkState(key, "backup", backup.table.name, fraction, problem or stage, stage, pulse)
         if snapshot and (read is not None or not wanted.creating) and (table := control.topology.live_table(table_id)):
-            yield WorkState(f"snapshot-{table_id}", "snapshot", table.name, copied, problem)
+            yield WorkState(f"snapshot-{table_id}", "snapshot", table.name, copied, problem, pulse=pulse)
 
 
 def _live_items(control: Control, table: int) -> int:

@@ -215,6 +215,7 @@ class ArchiveService:
         if self._archiver is not None:
             report.has_claim, report.turn_wait_s = self._archiver.has_claim, self._archiver.turn_wait_s
             self._archiver.wake()
+        report.fractions.update({each.id: each.fraction for each in self.work() if each.fraction})
         for table in tables:
             archiver = self._table_archiver(table)
             if problem := self._problem_of(table):  # a step that fails again and again is no progress

@@ -6,13 +6,14 @@ import json
 from collections import Counter
 from contextlib import ExitStack
 from random import Random
+from types import SimpleNamespace
 from unittest.mock import patch
 
 import pytest
 
-from tests.simulation.harness.cluster import SimulatedCluster
+from tests.simulation.harness.cluster import CLUSTER_ID, SimulatedCluster
 from tests.simulation.harness.shape import Shape
-from tests.simulation.identity.world import Site
+from tests.simulation.identity.world import Site, operator_of
 from tests.support.samples.grouped_table import table_request
 from tests.support.simulated.virtual_loop import run_virtual
 from tests.support.tiers import tiered
@@ -21,9 +22,13 @@ from trizone.cli.report import show
 from trizone.cluster.blocks import loader
 from trizone.cluster.catalog.jobs import JOBS
 from trizone.cluster.forecast import STALL_S
+from trizone.cluster.settings import RouterSettings
 from trizone.formats import export_writer, json_rows
+from trizone.operator_tools.backup import backup, restore
+from trizone.operator_tools.backup.listing import RestoreListing
 from trizone.router.transfers import object_rows
 from trizone.storagenode.replicas.verified_copy import VerifiedCopy
+from trizone.toolkit.terminal.progress import NO_STATUS
 
 COUNT = 1_000
 JOB_S = 100
@@ -137,10 +142,10 @@ class World(Site):
         assert self.job.state == "COMPLETED", self.job
         assert all(0.95 < times <= REPEATED_MAX for times in self.work.values()), self.work
 
-    async def items(self, **more):
+    async def items(self, table="copy", **more):
         found, start = [], {}
         while start is not None:
-            page = await self.call("Scan", TableName="copy", **more, **start)
+            page = await self.call("Scan", TableName=table, **more, **start)
             found += page["Items"]
             start = {"ExclusiveStartKey": page["LastEvaluatedKey"]} if "LastEvaluatedKey" in page else None
         return sorted(found, key=lambda item: item["id"]["S"])
@@ -242,6 +247,44 @@ def test_an_export_resumes(source, victim):
         assert found == (ITEMS[:1] if source == "filtered" else ITEMS)
 
     run(story, partitions=8)  # a live table's items count only once their partition's leader has verified them
+
+
+@pytest.mark.extended
+def test_the_commands_show_their_progress_and_a_killed_restore_goes_on():
+    def fractions(events):
+        assert [each for each in events if each.kind == "status"][-1] == NO_STATUS
+        found = [each.fraction for each in events if each.fraction is not None]
+        assert found == sorted(found)
+        return {int(10 * each) for each in found}
+
+    async def story(world):
+        settings, admin = RouterSettings(cluster_id=CLUSTER_ID), operator_of(world.cluster)
+        await world.fill()
+        await world.call("CreateTable", **table_request("empty"))
+        await asyncio.sleep(3)
+        world.archive.delay_s, backing_up, restoring = 0.2, [], []
+        await backup.write_backup(admin, world.archive, "whole", settings, backing_up.append)
+        assert fractions(backing_up) >= set(range(1, 8))
+        world.archive.delay_s = 0
+        for table in ("items", "empty"):
+            await world.call("DeleteTable", TableName=table)
+        await asyncio.sleep(3)
+
+        def start():
+            client, listing = SimpleNamespace(router_settings=settings), RestoreListing(restoring.append, [])
+            work = restore._restore(client, admin, world.archive, restore.RestoreOptions(name="whole"), listing)
+            return asyncio.create_task(work)
+
+        world.count(loader.BlockLoader, "_store_first", "rows stored", lambda rows, *_: rows / COUNT, is_slow=True)
+        for _ in range(3):
+            killed = start()
+            await asyncio.sleep(JOB_S / 5)
+            assert killed.cancel()
+        await start()
+        assert fractions(restoring) >= set(range(10))
+        assert (await world.items("items"), world.work["rows stored"]) == (ITEMS, pytest.approx(1))
+
+    run(story)
 
 
 @pytest.mark.extended

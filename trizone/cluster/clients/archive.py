@@ -45,6 +45,8 @@ class BackupActivity(NamedTuple):
     problems: dict[int, str]
     has_claim: bool
     turn_wait_s: float
+    fractions: dict[str, float]
+    """How far the unfinished backups are, by their ids, as far as known."""
 
 
 class ArchiveClient:
@@ -73,7 +75,8 @@ class ArchiveClient:
         if not reply.HasField("activity"):
             return None
         report = reply.activity
-        return BackupActivity(dict(report.idle_s), dict(report.problems), report.has_claim, report.turn_wait_s)
+        idle_s, problems = dict(report.idle_s), dict(report.problems)
+        return BackupActivity(idle_s, problems, report.has_claim, report.turn_wait_s, dict(report.fractions))
 
     async def problem(self, table: int) -> str:
         """Return why the table cannot be archived, or "". It may take seconds. Raises ApiError."""

@@ -423,7 +423,7 @@ class ArchiveRequest(_message.Message):
     def __init__(self, cluster_id: _Optional[str] = ..., table: _Optional[int] = ..., probe: _Optional[str] = ..., process: _Optional[str] = ..., asks_activity: bool = ..., watched: _Optional[_Iterable[int]] = ...) -> None: ...
 
 class BackupActivity(_message.Message):
-    __slots__ = ("idle_s", "problems", "has_claim", "turn_wait_s")
+    __slots__ = ("idle_s", "problems", "has_claim", "turn_wait_s", "fractions")
     class IdleSEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -438,15 +438,24 @@ class BackupActivity(_message.Message):
         key: int
         value: str
         def __init__(self, key: _Optional[int] = ..., value: _Optional[str] = ...) -> None: ...
+    class FractionsEntry(_message.Message):
+        __slots__ = ("key", "value")
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: str
+        value: float
+        def __init__(self, key: _Optional[str] = ..., value: _Optional[float] = ...) -> None: ...
     IDLE_S_FIELD_NUMBER: _ClassVar[int]
     PROBLEMS_FIELD_NUMBER: _ClassVar[int]
     HAS_CLAIM_FIELD_NUMBER: _ClassVar[int]
     TURN_WAIT_S_FIELD_NUMBER: _ClassVar[int]
+    FRACTIONS_FIELD_NUMBER: _ClassVar[int]
     idle_s: _containers.ScalarMap[int, float]
     problems: _containers.ScalarMap[int, str]
     has_claim: bool
     turn_wait_s: float
-    def __init__(self, idle_s: _Optional[_Mapping[int, float]] = ..., problems: _Optional[_Mapping[int, str]] = ..., has_claim: bool = ..., turn_wait_s: _Optional[float] = ...) -> None: ...
+    fractions: _containers.ScalarMap[str, float]
+    def __init__(self, idle_s: _Optional[_Mapping[int, float]] = ..., problems: _Optional[_Mapping[int, str]] = ..., has_claim: bool = ..., turn_wait_s: _Optional[float] = ..., fractions: _Optional[_Mapping[str, float]] = ...) -> None: ...
 
 class ArchiveReply(_message.Message):
     __slots__ = ("root", "earliest_ms", "latest_ms", "error_type", "error_message", "not_leader", "leader", "in_doubt", "problem", "timeline", "agreed_time", "activity")

@@ -44,6 +44,8 @@ class Patience:
         self._queued_s = 0.0  # added to the limits while a table has no problem
         self.problems: dict[int, str] = {}
         """Why tables cannot be archived, by their id, as far as auto-admin knows."""
+        self.fractions: dict[str, float] = {}
+        """How far the backups were at their last report, by their ids."""
 
     async def is_over(self, backups: Collection[Backup]) -> bool:
         """Note the present state of the backups, and return whether all have stood still too long. Raises ApiError."""
@@ -62,6 +64,7 @@ class Patience:
             if any(table not in report.problems for table in tables):
                 self._queued_s = QUIET_TURNS * report.turn_wait_s
             self.problems = report.problems
+            self.fractions |= report.fractions
             for table, idle_s in report.idle_s.items():
                 worked_at = self._waited_s - idle_s
                 limit_s = min(max(STANDSTILL_S, (self._age_s + worked_at) * STANDSTILL_SHARE), STANDSTILL_MAX_S)

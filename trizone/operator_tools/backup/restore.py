@@ -13,6 +13,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import uuid
+from collections import Counter
 from functools import partial
 from pathlib import Path
 from typing import Final, NamedTuple, TypeVar
@@ -72,7 +73,13 @@ from trizone.operator_tools.backup.sources import Choice, TablePast, backup_choi
 from trizone.operator_tools.backup.stacks import StackRestore, read_stacks
 from trizone.operator_tools.backup.users import add_users, reencrypted
 from trizone.toolkit.client.cluster_client import ClusterClient
-from trizone.toolkit.terminal.progress import ProgressCallback, ignore_progress
+from trizone.toolkit.terminal.progress import (
+    NO_STATUS,
+    ProgressCallback,
+    ProgressEvent,
+    ignore_progress,
+    status_of_parts,
+)
 from trizone.toolkit.terminal.text import counted
 
 T = TypeVar("T")
@@ -108,6 +115,8 @@ class _Plan(NamedTuple):
     choice: Choice
     history: TablePast | None
     insights: dict[str, Insights]
+    size: int = 0
+    """The bytes to read, once they are known."""
 
 
 async def restore_cluster(
@@ -191,7 +200,10 @@ async def _restore(
         await admin.records.change(RESTORED_FROM, copy.root, partial(_unless_stored, now))
     for table_name, fallback in earlier.items():
         listing.add("table", table_name, "earlier", fallback)
-    await _run_jobs(admin, plans, topology, listing)
+    try:
+        await _run_jobs(admin, plans, topology, listing)
+    finally:
+        listing.on_progress(NO_STATUS)
     rows = RelayedRows(admin, await admin.topology())
     await _list_lacking(client, lacking, rows.topology, present, listing)
     await _add_feeds(client, rows, copy, translation, listing)
@@ -285,20 +297,22 @@ async def _add_stacks(
 
 
 async def _check_keys(store: ObjectStore, plans: list[_Plan], unlock: Unlock, *, has_begun: bool) -> list[_Plan]:
-    """Return the plans, without a source for each table whose encryption key is refused.
+    """Return the plans with their sizes, but without a source for each table whose encryption key is refused.
 
     Raises CommandError if no key works, because the key service may then be the wrong one.
     """
     any_works = has_begun  # an earlier run has restored a table
     refused: dict[str, Choice] = {}
+    sizes: Counter[str] = Counter()
     for plan in plans:
         definition = plan.definition
         source = plan.choice.source
         if source is not None:
             folder = TableFolder(store, source.root, source.table, unlock)
             try:
-                keys = (await folder.contents(source)).keys
-                if await folder.cipher(keys) is not None:
+                contents = await folder.contents(source)
+                sizes[definition.name] = sum(run.raw_size for run in contents.runs)
+                if await folder.cipher(contents.keys) is not None:
                     any_works = True
             except (NoKeyServiceError, KeyUnavailableError) as error:
                 raise CommandError(f"Nothing was restored. Table {definition.name}: {error}", code=1) from None
@@ -308,7 +322,11 @@ async def _check_keys(store: ObjectStore, plans: list[_Plan], unlock: Unlock, *,
                 continue  # its job reports that, or finds an earlier moment
     if refused and not any_works:
         raise CommandError(f"Nothing was restored. Table {min(refused)}: {refused[min(refused)].problem}", code=1)
-    return [plan._replace(choice=refused.get(plan.definition.name, plan.choice)) for plan in plans]
+    names = [plan.definition.name for plan in plans]
+    return [
+        plan._replace(choice=refused.get(name, plan.choice), size=sizes[name])
+        for name, plan in zip(names, plans, strict=True)
+    ]
 
 
 def _check_level(topology: Topology, tables: list[Table]) -> None:
@@ -467,6 +485,15 @@ async def _run_jobs(admin: AdminConnection, plans: list[_Plan], before: Topology
             else:
                 outcome, text = _outcome(jobs[key], FALLBACKS.get(records, plan.definition.table_id))
                 listing.add("table", plan.definition.name, outcome, text)
+        listing.on_progress(_status(plans, waiting, [jobs[key] for key in running]))
+
+
+def _status(plans: list[_Plan], waiting: list[_Plan], running: list[Job]) -> ProgressEvent:
+    """Return how far all tables are, with the first note of a running job."""
+    fractions = {plan.definition.name: 0.0 for plan in waiting} | {job.subject: job.fraction for job in running}
+    note = next((f" ({job.subject}: {job.note})" for job in running if job.note), "")
+    parts = [(plan.size, fractions.get(plan.definition.name, 1.0)) for plan in plans]
+    return status_of_parts(f"{len(plans) - len(fractions):,} of {len(plans):,} tables are done{note}", parts)
 
 
 async def _start_job(admin: AdminConnection, plan: _Plan, source: ArchivedPeriod) -> str:

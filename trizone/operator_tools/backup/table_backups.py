@@ -19,7 +19,7 @@ from trizone.dynamo.errors import ApiError
 from trizone.dynamo.table import Table
 from trizone.operator_tools.backup.patience import Patience
 from trizone.operator_tools.backup.verify import ArchiveCheck
-from trizone.toolkit.terminal.progress import NO_STATUS, ProgressCallback, ProgressEvent
+from trizone.toolkit.terminal.progress import NO_STATUS, ProgressCallback, status_of_parts
 
 T = TypeVar("T")
 CALLS_AT_ONCE: Final = 8
@@ -96,11 +96,12 @@ class TableBackups:
         while True:
             try:
                 topology = await self._admin.topology()
-                backups = [each for key in self.keys.values() if (each := BACKUPS.get(topology.records, key))]
-                finished = sum(each.available for each in backups)
-                if finished == len(backups) or await patience.is_over(backups):
+                backups = {key: each for key in self.keys.values() if (each := BACKUPS.get(topology.records, key))}
+                finished = sum(each.available for each in backups.values())
+                if finished == len(backups) or await patience.is_over(backups.values()):
                     return topology, patience.problems
-                on_progress(ProgressEvent("status", f"{finished:,} of {len(backups):,} tables are backed up"))
+                parts = [(each.size, each.available or patience.fractions.get(key, 0)) for key, each in backups.items()]
+                on_progress(status_of_parts(f"{finished:,} of {len(backups):,} tables are backed up", parts))
             except ApiError as error:
                 patience.bear(error)
             await patience.pause()

@@ -29,6 +29,11 @@ class WorkStatus:
         """The remaining time or the standstill in words, or "" if neither is known."""
         return outlook(self.remaining_seconds, self.stalled_seconds)
 
+    @property
+    def is_stuck(self) -> bool:
+        """Whether it stands still, and does not merely await its first turn."""
+        return bool(self.stalled_seconds and self.progress)
+
     def is_of(self, table: str) -> bool:
         """Return whether its subject is this table, or one of its indexes or partitions."""
         return self.subject.partition(",")[0].partition("/")[0] == table
@@ -37,7 +42,7 @@ class WorkStatus:
 def running_work(jobs: Mapping[str, Job], members: Iterable[admin_pb2.StatusReply]) -> tuple[WorkStatus, ...]:
     """Return the catalog's running jobs and the archive's work, with the forecasts of auto-admin's leader.
 
-    What stands still comes first, and then what is furthest.
+    What has begun and stands still comes first, and then what is furthest.
     """
     found = {}
     for each in (work for member in members for work in member.work):
@@ -50,7 +55,7 @@ def running_work(jobs: Mapping[str, Job], members: Iterable[admin_pb2.StatusRepl
     for job_id, job in jobs.items():
         if job.running and job_id not in found:
             found[job_id] = WorkStatus(job_id, job.kind, job.subject, round(job.fraction, 4), note=job.note)
-    return tuple(sorted(found.values(), key=lambda each: (not each.stalled_seconds, -each.progress, each.id)))
+    return tuple(sorted(found.values(), key=lambda each: (not each.is_stuck, -each.progress, each.id)))
 
 
 def describe_work(work: Sequence[WorkStatus], limit: int = WORK_NAMED) -> Iterator[str]:

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import sys
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from typing import Final, Literal, NamedTuple, TypeAlias
 
 from trizone.cluster.forecast import Forecast, outlook
@@ -32,6 +32,12 @@ NO_STATUS: Final = ProgressEvent("status", "")
 """Removes the status. An engine sends it when its work ends, for whatever reason."""
 
 
+def status_of_parts(text: str, parts: Collection[tuple[int, float]]) -> ProgressEvent:
+    """Return the status of work whose parts are given by their bytes and the shares of them that are done."""
+    total = sum(size + 1 for size, _ in parts)
+    return ProgressEvent("status", text, sum((size + 1) * fraction for size, fraction in parts) / max(1, total))
+
+
 class StatusLine:
     """Turns one status after another into a line with a bar and the remaining time."""
 
@@ -45,7 +51,7 @@ class StatusLine:
             self._forecast = Forecast()
             return printable(status.text)
         forecast, now, fraction = self._forecast, self._clock(), min(1.0, status.fraction)
-        forecast.observe(now, fraction)
+        forecast.observe(now, fraction, pulse=status.text)
         words = filter(None, (printable(status.text), outlook(forecast.remaining_s(now), forecast.stalled_s(now))))
         return f"{progress_bar(fraction)} {', '.join(words)}"
 
