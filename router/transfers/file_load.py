@@ -51,8 +51,11 @@ STEP_ROWS, STEP_BYTES = 96, 96 << 10
 FIRST_ROUND_S = 0.2
 """Later rounds read for as long as all before them, if the sorter allows. So an interruption loses about half of
 the work at most, and a round's rows are dense among those that the stores have."""
-ROUNDS_MIN, ROUND_BYTES_MIN = 64, 32 << 20
-"""A round also ends after this share of the files, if it has so many bytes. That bounds the loss in a large import."""
+ROUNDS_MIN, RESUMED_ROUNDS_MIN, ROUND_BYTES_MIN = 20, 100, 32 << 20
+"""A round also ends after such a share of the files, if it has so many bytes. That bounds the loss in a large import.
+
+Each round rewrites pages all over the stores, so only an import that has been interrupted takes the smaller ones.
+"""
 MESSAGE_LENGTH_MAX: Final = 1_000
 
 
@@ -223,7 +226,8 @@ class FileLoad:
         context, steps = self.run.context, JobSteps(self.run.context.share)
         sorter, began = None, context.clock.boottime()
         ends_at = began + FIRST_ROUND_S
-        share, read_before = (progress.counts.total or 0) // ROUNDS_MIN, progress.counts.read
+        read_before = progress.counts.read
+        share = (progress.counts.total or 0) // (RESUMED_ROUNDS_MIN if read_before else ROUNDS_MIN)
         async for batch, position, read in self._batches(progress.position, steps):
             if sorter is None:
                 sorter = Sorter(context.scratch, encrypted=batch.table.encryption is not None)

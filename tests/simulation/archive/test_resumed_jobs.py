@@ -19,6 +19,8 @@ from tests.support.simulated.virtual_loop import run_virtual
 from tests.support.tiers import tiered
 from tests.support.waiting import until
 from trizone.cli.report import show
+from trizone.cluster.archive.folder import TableFolder
+from trizone.cluster.archive.records import BACKUPS
 from trizone.cluster.blocks import loader
 from trizone.cluster.catalog.jobs import JOBS
 from trizone.cluster.forecast import STALL_S
@@ -48,7 +50,7 @@ SMALL = {
 }
 _random = Random(1)
 ITEMS = [
-    {"group": {"S": f"g{number % 7}"}, "id": {"S": f"{number:04}"}, "text": {"S": _random.randbytes(150).hex()}}
+    {"group": {"S": f"g{number % 7}"}, "id": {"S": f"{number:04}"}, "text": {"S": _random.randbytes(300).hex()}}
     for number in range(COUNT)
 ]
 FILES = {
@@ -140,7 +142,7 @@ class World(Site):
             await self.restart(victim)
         assert await until(lambda: self.job and not self.job.running, 4 * JOB_S, 0.2), self.job
         assert self.job.state == "COMPLETED", self.job
-        assert all(0.95 < times <= REPEATED_MAX for times in self.work.values()), self.work
+        assert all(0.999 < times <= REPEATED_MAX for times in self.work.values()), self.work
 
     async def items(self, table="copy", **more):
         found, start = [], {}
@@ -206,7 +208,9 @@ def test_a_restore_resumes_with_its_index(source, victim):
         if source == "backup":
             arn = (await world.call("CreateBackup", TableName="items", BackupName="one"))["BackupDetails"]["BackupArn"]
             await asyncio.sleep(10)
-            size = sum(len(data) for key, data in world.archive.objects.items() if "/data/" in key)
+            (found,) = (each.source for each in BACKUPS.all(world.topology.records).values())
+            contents = await TableFolder(world.archive, found.root, found.table).contents(found)
+            size = sum(each.size for each in contents.runs)
             world.count(world.archive, "get", "bytes read", lambda data, key, *_: ("/data/" in key) * len(data) / size)
             await world.call("RestoreTableFromBackup", BackupArn=arn, TargetTableName="copy")
         else:
