@@ -78,6 +78,8 @@ class Traffic:
         goal = self.uploaded + items
 
         def has_ended():
+            if any(each.available for each in BACKUPS.all(self._copy.topology.records).values()):
+                return True  # the manifest no longer has its snapshot
             return (archiver := archiver_of(self._copy)) and archiver.manifest.is_current and not archiver.snapshot
 
         assert await until(lambda: self.uploaded >= goal or has_ended(), 120)

@@ -1,6 +1,7 @@
 """A snapshot goes on where it was after a restart of any process, unless its work can no longer be trusted."""
 
 import asyncio
+from random import Random
 from unittest.mock import patch
 
 import pytest
@@ -19,6 +20,7 @@ from tests.simulation.archive.stories import advance, folder_of, problems, run
 from tests.simulation.checkers.restores import recovery_request
 from tests.simulation.harness.noticed import logged_errors
 from tests.simulation.scenarios.histories import TABLE, ClusterCopy
+from tests.support.tiers import tiered
 from tests.support.waiting import until
 from trizone.autoadmin.archive import snapshot, snapshot_part
 from trizone.cluster.archive.records import BACKUPS
@@ -312,3 +314,32 @@ def test_the_other_partitions_are_recorded_and_resumed_while_one_fails():
         assert traffic.uploaded < 1.4 * ITEMS
 
     run(story, partitions=6)
+
+
+@pytest.mark.parametrize("seed", tiered(extended=[1, 2], slow=range(3, 8), soak=range(8, 120)))
+def test_a_snapshot_is_exact_after_any_series_of_restarts_and_splits(seed, monkeypatch):
+    dice = Random(seed)
+    monkeypatch.setattr(snapshot_part, "ROUND_RUNS", dice.choice((1, 256)))
+
+    async def restart_node(copy):
+        await dice.choice(copy.cluster.nodes).crash()
+        await asyncio.sleep(dice.uniform(0, 2))
+        copy.cluster.start()
+
+    async def hand_over(copy):
+        dice.choice(copy.cluster.nodes).hand_over_all()
+
+    async def story(copy, _):
+        await fill(copy)
+        with traffic_of(copy, read_s=0.3) as traffic, logged_errors() as errors:
+            backup = await begin_backup(copy)
+            while await traffic.passes(dice.randrange(10, 80)):
+                key = dice.choice(sorted(copy.items))
+                await copy.call("PutItem", TableName=TABLE, Item={"id": {"S": key}, "version": {"N": "-1"}})
+                await copy.write()
+                events = fail_over, fail_over, restart_node, hand_over, ClusterCopy.split, ClusterCopy.lose_archive
+                await dice.choice(events)(copy)
+            await assert_finishes(copy, backup)
+        assert not [each.getMessage() for each in errors if "snapshot" in each.msg or "damaged" in each.msg]
+
+    run(story, partitions=dice.choice((1, 3, 8)), encrypted=dice.random() < 0.3, auto_admins=dice.choice((1, 3)))
