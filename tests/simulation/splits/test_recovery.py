@@ -123,8 +123,12 @@ def test_a_split_waits_for_disk_space_and_names_the_node():
         parent = await filled(made)
         await made.settle()
         tight = follower_node(made, parent)
-        tight.disk.fill(tight.node.settings.disk_reserve_bytes + tight.hosted_all()[0].store.space().live)
-        assert await until(lambda: tight.node.space.free < 1 << 39, step=0.002), describe(made.cluster)
+        half_of_the_need = tight.node.settings.disk_reserve_bytes + tight.hosted_all()[0].store.space().live
+        tight.disk.fill(half_of_the_need)
+        # The node first shortens its log, which would be room enough for this small split.
+        assert await until(lambda: tight.node.space.free in range(half_of_the_need + 1, 1 << 39), step=0.002)
+        tight.disk.fill(half_of_the_need)
+        assert await until(lambda: tight.node.space.free <= half_of_the_need, step=0.002), describe(made.cluster)
         await order(made, parent)
         assert await until(lambda: leader(made, parent).splitting.report, step=0.002), describe(made.cluster)
         assert leader(made, parent).splitting.report.obstacle.startswith(f"Node {tight.name} lacks disk space")
