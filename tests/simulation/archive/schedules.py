@@ -1,5 +1,6 @@
 """What the stories of cluster backups share: the commands, and tables that can be locked one by one."""
 
+import asyncio
 from functools import wraps
 from unittest.mock import patch
 
@@ -9,10 +10,13 @@ from tests.simulation.identity.world import operator_of, run_story
 from tests.simulation.scenarios.scenario import make_table
 from tests.support.waiting import until
 from trizone.autoadmin.metrics import AutoAdminMetrics
-from trizone.cluster.archive.records import BACKUPS
+from trizone.cluster.archive.backup_schedule import BACKUP_SCHEDULES
+from trizone.cluster.archive.records import BACKUPS, OWN
+from trizone.cluster.objects.store import AccessDeniedError
 from trizone.cluster.settings import RouterSettings
+from trizone.dynamo.errors import unavailable
 from trizone.errors import CommandError
-from trizone.operator_tools.backup import patience, scheduled
+from trizone.operator_tools.backup import lease, patience, retention
 from trizone.operator_tools.backup.backup import PartialBackupError
 from trizone.operator_tools.backup.scheduled import ScheduledBackup, ScheduleOptions
 from trizone.toolkit.client.status_model import status_findings
@@ -33,7 +37,11 @@ def simulated(*, keys=False, **admin):
     def decorate(story):
         @wraps(story)
         def test():
-            with patch.object(scheduled, "ABANDONED_AFTER_S", 3), patch.object(patience, "STANDSTILL_S", STANDSTILL_S):
+            with (
+                patch.multiple(lease, ABANDONED_AFTER_S=3, STALLED_AFTER_S=3 * STANDSTILL_S),
+                patch.object(patience, "STANDSTILL_S", STANDSTILL_S),
+                patch.object(retention, "RETRY_WITHIN_S", 2),
+            ):
                 run_story(1, story, prepare)
 
         del test.__wrapped__  # pytest would take the story's argument for a fixture
@@ -65,6 +73,30 @@ async def back_up_partly(site, keep=1, **options):
     return error.created
 
 
+async def kill_backup(site, condition, keep=1):
+    """Run the schedule until the condition holds, and end the command without letting it clean up."""
+    killed = operator_of(site.cluster)
+    run = ScheduledBackup(killed, site.cluster.storage.archive, SETTINGS, ignore_progress)
+    task = asyncio.create_task(outcome(run.run(ScheduleOptions(keep))))
+    assert await until(lambda: task.done() or condition())
+    with patch.object(killed.client, "call", side_effect=unavailable("The process is dead")):
+        task.cancel()
+        await asyncio.wait([task])
+
+
+def refusing(site, method, name):
+    """Let the archive refuse one kind of call for the backups with this in their name."""
+    store = site.cluster.storage.archive
+    call = getattr(store, method)
+
+    async def refuse(key, *rest):
+        if key.startswith("catalogs/") and name in key:
+            raise AccessDeniedError("Permission denied")
+        return await call(key, *rest)
+
+    return patch.object(store, method, refuse)
+
+
 def files(site):
     """Return the keys of the cluster backups by name."""
     keys = (key for key in site.cluster.storage.archive.objects if key.startswith("catalogs/") and key.count("/") == 2)
@@ -73,6 +105,17 @@ def files(site):
 
 def records(site):
     return BACKUPS.all(site.cluster.auto_admin.service.topology.records)
+
+
+def schedule(site):
+    return BACKUP_SCHEDULES.get(site.cluster.auto_admin.service.topology.records, OWN)
+
+
+def damage(site, backup):
+    """Remove the objects that list the items of a table's backup."""
+    objects = site.cluster.storage.archive.objects
+    for key in [key for key in objects if f"/{backup.table.id}/" in key and backup.source.backup in key]:
+        del objects[key]
 
 
 def saved(site):

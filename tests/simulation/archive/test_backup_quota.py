@@ -1,5 +1,6 @@
 """Backups fill a quota of their own in a small catalog, and stop neither tables nor their own deletion."""
 
+import asyncio
 from contextlib import contextmanager
 from unittest.mock import patch
 
@@ -26,6 +27,7 @@ from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.clients.commands import SplitPartition
 from trizone.cluster.features import Feature
 from trizone.cluster.net.grpc_transport import MESSAGE_BYTES_MAX
+from trizone.operator_tools.backup import retention
 
 pytestmark = pytest.mark.extended
 
@@ -91,6 +93,7 @@ async def test_a_lower_keep_frees_room_for_its_own_backup_and_also_if_that_fails
         created = await back_up_partly(site, 30)
         assert REMEDY in created.lacking[0].lack.reason
         assert "Nothing was backed up" in str(await outcome(back_up(site, 30)))
+        await asyncio.sleep(retention.RETRY_WITHIN_S)
         newest = await back_up(site, 3)
         assert saved(site).keys() == {names[4], created.name, newest}
         await lock(site, "one", "two")

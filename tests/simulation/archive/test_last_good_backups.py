@@ -16,13 +16,12 @@ from tests.simulation.archive.schedules import (
     metric,
     records,
     saved,
+    schedule,
     simulated,
 )
 from tests.simulation.harness.copies import disks_of, put_disks
 from tests.simulation.identity.world import TABLE, operator_of
 from trizone.autoadmin.archive import backup_status
-from trizone.cluster.archive.backup_schedule import BACKUP_SCHEDULES
-from trizone.cluster.archive.records import OWN
 from trizone.cluster.objects.store import StoreUnavailableError
 from trizone.operator_tools.backup import retention
 from trizone.operator_tools.backup.copies import find_entry
@@ -32,7 +31,7 @@ pytestmark = pytest.mark.extended
 
 
 def runs(site):
-    return [run.name for run in BACKUP_SCHEDULES.get(site.topology.records, OWN).runs]
+    return [run.name for run in schedule(site).runs]
 
 
 @simulated(keys=True)
@@ -65,6 +64,7 @@ async def test_a_deleted_tables_last_backup_stays_as_long_as_a_kept_one_names_it
     await lock(site, "carts")
     for _ in range(2):
         await back_up_partly(site, 2)
+        await asyncio.sleep(retention.RETRY_WITHIN_S)
     await call(site, "DeleteTable", TableName="carts")
     await lock(site)
     await add_tables(site, "carts")  # its backups are no copy of the former table
@@ -114,6 +114,7 @@ async def test_a_recent_partial_backup_is_repeated_and_replaced(site):
     older = [await back_up(site, 3) for _ in range(2)]
     await lock(site, "carts")
     await back_up_partly(site, 3)
+    await asyncio.sleep(retention.RETRY_WITHIN_S)
     second = await back_up_partly(site, 3, unless_within_s=600)
     assert saved(site).keys() == {*older, second.name}
     await lock(site)

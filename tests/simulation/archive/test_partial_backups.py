@@ -15,6 +15,7 @@ from tests.simulation.archive.schedules import (
     back_up_partly,
     call,
     files,
+    kill_backup,
     lock,
     outcome,
     records,
@@ -240,13 +241,7 @@ async def test_the_next_run_clears_away_a_killed_one_that_has_a_stuck_table(site
     await add_tables(site, "stuck")
     good = await back_up(site)
     with hanging(site, "stuck"):
-        killed = operator_of(site.cluster)
-        run = scheduled.ScheduledBackup(killed, site.cluster.storage.archive, SETTINGS, lambda _: None)
-        task = asyncio.create_task(run.run(scheduled.ScheduleOptions(1)))
-        assert await until(lambda: sum(each.available for each in records(site).values()) == 3)
-        with patch.object(killed.client, "call", side_effect=unavailable("The process is dead")):
-            task.cancel()
-            await asyncio.wait([task])
+        await kill_backup(site, lambda: sum(each.available for each in records(site).values()) == 3)
         assert len(saved(site)) == 2
         created = await back_up_partly(site)
     assert saved(site) == {good: {TABLE, "stuck"}, created.name: {TABLE}}
@@ -257,7 +252,8 @@ async def test_a_waiting_run_leaves_one_alone_that_waits_for_a_stuck_table(site)
     await add_tables(site, "stuck")
     with hanging(site, "stuck"):
         errors = await asyncio.gather(outcome(back_up(site, 2)), outcome(back_up(site, 2)))
-    assert saved(site) == {error.created.name: {TABLE} for error in errors}
+    _, retry = sorted((error.created for error in errors), key=lambda created: created.copy.time)
+    assert saved(site) == {retry.name: {TABLE}}
 
 
 @simulated()

@@ -5,7 +5,7 @@ from unittest.mock import AsyncMock, patch
 
 import pytest
 
-from tests.simulation.archive.schedules import SETTINGS, back_up, files, simulated
+from tests.simulation.archive.schedules import SETTINGS, back_up, files, refusing, simulated
 from tests.simulation.identity.world import TABLE, operator_of
 from tests.support.waiting import until
 from trizone.cluster.archive.records import BACKUPS
@@ -62,19 +62,6 @@ async def test_failed_runs_leave_nothing_and_the_backup_becomes_overdue(site):
     assert "overdue" not in "".join(status_findings(await site.status()))
 
 
-def refusing(site, method, name):
-    """Let the archive refuse one kind of call for the backups with this in their name."""
-    store = site.cluster.storage.archive
-    call = getattr(store, method)
-
-    async def refuse(key, *rest):
-        if key.startswith("catalogs/") and name in key:
-            raise AccessDeniedError("Permission denied")
-        return await call(key, *rest)
-
-    return patch.object(store, method, refuse)
-
-
 @simulated()
 async def test_a_backup_that_is_out_of_reach_holds_up_neither_new_ones_nor_the_retention(site):
     old, unreadable = await back_up(site, 2), await back_up(site, 2)
@@ -111,8 +98,8 @@ async def test_stalled_runs_are_cleared_away_and_do_not_count_when_they_resume(s
 
     with patch.object(store, "put", stalling_put):
         runs = asyncio.gather(back_up(site), back_up(site), return_exceptions=True)
-        assert await until(lambda: len(stalled) == 2)
-    assert table_backups(site).keys() == {good, stalled[1]}
+        assert await until(lambda: len(stalled) == 2, 60)
+    assert table_backups(site).keys() == {good, *stalled}  # the first one's is the table's newest intact backup
     last = await back_up(site)
     resume.set()
     assert ["taken over" in str(error) for error in await runs] == [True, True]

@@ -40,6 +40,8 @@ class ScheduleEntry(msgspec.Struct, frozen=True, omit_defaults=True):
     """Only the newest backup keeps this."""
     is_remnant: bool = False
     """Only the last good backups of some tables are left of it."""
+    retry_at: float = 0.0
+    """When its command failed although it had a backup, or was repeated. A backup of about that time replaces it."""
 
     def has_made(self, copy: CatalogCopy) -> bool:
         """Return whether a copy of the catalog with this name is this run's, and not a later manual backup."""
@@ -54,6 +56,8 @@ class BackupSchedule(msgspec.Struct, frozen=True):
     since: float = 0.0
     max_age_s: float = 0.0
     runs: tuple[ScheduleEntry, ...] = ()
+    lease_end: float = 0.0
+    """Until when the newest run counts as alive, while it is running."""
 
     def in_state(self, state: RunState) -> list[ScheduleEntry]:
         """Return the runs in this state, the newest first."""
@@ -88,6 +92,11 @@ class BackupSchedule(msgspec.Struct, frozen=True):
         partial = PartialRun(time, saved_at) if saved_at else None
         done = ScheduleEntry(run.name, "done", root, min((time, *saved_at.values())), partial)
         return replace(self, runs=tuple(done if each == run else replace(each, partial=None) for each in self.runs))
+
+    def retrying(self, name: str, now: float) -> BackupSchedule:
+        """Return the schedule in which a backup that begins about `now` replaces the finished one with this name."""
+        runs = (replace(run, retry_at=now) if (run.name, run.state) == (name, "done") else run for run in self.runs)
+        return replace(self, runs=tuple(runs))
 
     def replacing(self, old: ScheduleEntry, new: ScheduleEntry) -> BackupSchedule:
         """Return the schedule with a run changed, unless another command has changed it first."""

@@ -24,6 +24,11 @@ QUIET_TURNS: Final = 4
 POLL_MIN_S, POLL_MAX_S = 0.05, 2.0
 
 
+def standstill_limit_s(age_s: float) -> float:
+    """Return how long a backup may stand still that has run for `age_s`."""
+    return min(max(STANDSTILL_S, age_s * STANDSTILL_SHARE), STANDSTILL_MAX_S)
+
+
 class Patience:
     """One wait. Its time stops while auto-admin does not answer, so that a new leader gets all that was left.
 
@@ -41,6 +46,7 @@ class Patience:
         self._counts = (-1, -1)  # of all backups, and of the unfinished ones
         self._until_s = STANDSTILL_S  # the limit of `_waited_s`, from the last time that a backup began or ended
         self._table_until_s: dict[int, float] = {}  # the same from each unfinished table's last work
+        self._extended_until_s = 0.0  # the same from `extend`
         self._queued_s = 0.0  # added to the limits while a table has no problem
         self.problems: dict[int, str] = {}
         """Why tables cannot be archived, by their id, as far as auto-admin knows."""
@@ -67,7 +73,7 @@ class Patience:
             self.fractions |= report.fractions
             for table, idle_s in report.idle_s.items():
                 worked_at = self._waited_s - idle_s
-                limit_s = min(max(STANDSTILL_S, (self._age_s + worked_at) * STANDSTILL_SHARE), STANDSTILL_MAX_S)
+                limit_s = standstill_limit_s(self._age_s + worked_at)
                 self._table_until_s[table] = max(self._table_until_s[table], worked_at + limit_s)
         if self._left_s() > 0:
             return False
@@ -82,8 +88,13 @@ class Patience:
                 return False
         return True
 
+    def extend(self, seconds: float) -> None:
+        """Let the wait last at least this long from the last look, whatever the backups do."""
+        self._extended_until_s = max(self._extended_until_s, self._waited_s + seconds)
+
     def _left_s(self) -> float:
-        return max((self._until_s, *self._table_until_s.values())) + self._queued_s + self._extra_s - self._waited_s
+        until_s = max(self._until_s, self._extended_until_s, *self._table_until_s.values())
+        return until_s + self._queued_s + self._extra_s - self._waited_s
 
     def bear(self, error: ApiError) -> None:
         """Note a failed call. Raise its error if that is a refusal, or if auto-admin has been away for too long."""

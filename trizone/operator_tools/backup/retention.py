@@ -1,8 +1,9 @@
 """Deletes the scheduled backups that are no longer needed, and keeps the last good backup of each table.
 
-A partial backup counts like a complete one. While the kept backups all lack a table, its last good backup stays too.
-If that is in a complete cluster backup, the newest such one stays whole. Of any other, only the tables' backups that
-are needed remain, as a *remnant*. So a table that fails for a year costs one cluster backup at most.
+The newest good backups are *kept*, and a partial one counts like a complete one. All other runs are *surplus*, and one
+rule limits their deletion: the newest intact backup of each table stays, in whichever run it is. That holds for the
+tables that exist, and for those that a kept backup lacks. The newest complete run with such a backup stays whole. Of
+any other, only these backups remain, as a *remnant*. So a table that fails for a year costs one cluster backup at most.
 
 Nothing is deleted before the catalog's `BackupSchedule` marks it as discarded or as a remnant, so the next command
 finishes what a killed one has left.
@@ -13,6 +14,7 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Callable, Collection, Iterator
 from contextlib import contextmanager, suppress
+from typing import Final
 
 from msgspec.structs import replace
 
@@ -29,6 +31,9 @@ from trizone.operator_tools.backup.table_backups import delete_records, for_each
 from trizone.operator_tools.backup.verify import ArchiveCheck
 from trizone.toolkit.terminal.progress import ProgressCallback, ProgressEvent
 from trizone.toolkit.terminal.text import counted
+
+RETRY_WITHIN_S: Final = 600.0
+"""A run that begins this soon after a failed one is its retry. Kubernetes waits up to 6 minutes before a retry."""
 
 
 async def read_schedule(admin: AdminConnection) -> BackupSchedule:
@@ -55,72 +60,96 @@ class Retention:
         self.refusals: dict[str, str] = {}
         """Why the archive denied access in the last `apply`, by the name of a backup."""
 
-    async def apply(self, keep: int, *, has_new: bool, superseded: str = "") -> None:
-        """Delete the backups that are older than the newest `keep` good ones, and the partial one that is `superseded`.
-
-        A discarded run may be whole. So it stays until the cluster `has_new` backup, or enough good ones.
-        """
+    async def apply(self, keep: int) -> None:
+        """Delete the runs that are discarded, replaced by their retry, or older than the newest `keep` good ones."""
         self.refusals = {}
         topology = await self._admin.topology()
+        schedule = BACKUP_SCHEDULES.get(topology.records, OWN) or BackupSchedule()
         check = ArchiveCheck(self._store, read_data=False)
         kept: list[CatalogCopy] = []
-        others: list[ScheduleEntry] = []
-        surplus: list[ScheduleEntry] = []
-        for run in (BACKUP_SCHEDULES.get(topology.records, OWN) or BackupSchedule()).in_state("done"):
+        surplus = {run.name for run in schedule.in_state("discarded")}
+        for run in schedule.in_state("done"):
             if run.root != own_root(topology):  # inherited by a fork, where it stays like a manual backup
                 await self._forget(run)
                 continue
-            others.append(run)
             with self._noting_refusal(run):
-                is_old = len(kept) >= keep or (bool(kept) and run.name == superseded)
+                is_old = len(kept) >= keep or (bool(kept) and abs(kept[-1].time - run.retry_at) < RETRY_WITHIN_S)
                 if run.is_remnant or (is_old and not _has_more(await self._copy(run), kept)):
-                    surplus.append(run)
+                    surplus.add(run.name)
                 elif copy := await self.good_copy(run, check):
                     kept.append(replace(copy, backups={}, stack_copies={}))  # each copy has all backups' records
-                    others.pop()
                 elif run.name not in self.damaged:
                     self.damaged.add(run.name)
                     warning = f"The backup {run.name} is damaged, and does not count."
                     self._on_progress(ProgressEvent("warning", warning))
-        await self._reduce(surplus, await self._last_good(_lacking_in_all(kept), others, topology, check), check)
-        if has_new or len(kept) >= keep:
-            for run in (await read_schedule(self._admin)).in_state("discarded"):
-                with self._noting_refusal(run):
-                    await self.delete(run)
+        lacking = {lack.table_id for copy in kept for lack in copy.lacks.values()}
+        await self._reduce(surplus, topology, check, lacking)
+
+    async def delete_fragments(self) -> None:
+        """Delete the discarded runs that have no copy of the catalog. `apply` repeats and reports what is denied."""
+        topology = await self._admin.topology()
+        fragments = set()
+        for run in (BACKUP_SCHEDULES.get(topology.records, OWN) or BackupSchedule()).in_state("discarded"):
+            with suppress(AccessDeniedError):
+                if await self._copy(run) is None:
+                    fragments.add(run.name)
+        await self._reduce(fragments, topology, ArchiveCheck(self._store, read_data=False))
+
+    async def _reduce(
+        self, surplus: set[str], topology: Topology, check: ArchiveCheck, lacking: Collection[str] = ()
+    ) -> None:
+        """Delete the runs with these names, except for the last good backups of the existing and `lacking` tables."""
+        if not surplus:
+            return
+        schedule = BACKUP_SCHEDULES.get(topology.records, OWN) or BackupSchedule()
+        runs = [run for run in reversed(schedule.runs) if run.state != "running"]
+        parts = _parts_by_name(topology)
+        tables = {*lacking, *(each.table.table_id for each in topology.tables.values() if each.table.name)}
+        tables &= {backup.table.table_id for name in surplus for backup in parts[name].values()}
+        needed = await self._last_good(tables, runs, parts, check)
+        has_complete = False
+        for run in (run for run in runs if run.name in surplus):
+            spared = needed & parts[run.name].keys()
+            with self._noting_refusal(run):
+                copy = await self.good_copy(run, check) if spared and not (has_complete or run.is_remnant) else None
+                if copy is not None and not copy.lacks:
+                    has_complete = run.state == "done"
+                    continue
+                marked = replace(run, is_remnant=True) if spared else replace(run, state="discarded")
+                if marked == run or await self._mark(run, marked):
+                    await self._delete(marked, spared)
 
     async def _last_good(
-        self, tables: set[str], runs: list[ScheduleEntry], topology: Topology, check: ArchiveCheck
-    ) -> dict[str, set[str]]:
-        """Return the ids of these tables' newest intact backups in `runs`, by the name of the run.
+        self, tables: set[str], runs: list[ScheduleEntry], parts: dict[str, dict[str, Backup]], check: ArchiveCheck
+    ) -> set[str]:
+        """Return the ids of these tables' newest intact backups in the `runs`, which begin with the newest.
 
-        A backup that the archive refuses to show is included, and so is the one before it.
+        The one before it is included if the archive refuses to show a backup, or if its run never finished: that run's
+        command may only be stalled, and then deletes its parts when it fails.
         """
-        parts = _parts_by_name(topology) if tables else {}
-        needed = defaultdict(set)
+        candidates: defaultdict[str, list[tuple[ScheduleEntry, str]]] = defaultdict(list)
         for run in runs:
-            for key, backup in parts.get(run.name, {}).items():
-                if backup.available and backup.table.table_id in tables:
-                    needed[run.name].add(key)
-                    with self._noting_refusal(run):
-                        if await check.is_restorable(backup.source):
-                            tables = tables - {backup.table.table_id}
-                        else:
-                            needed[run.name].remove(key)
-        return needed
+            for key, backup in parts[run.name].items():
+                if backup.available:
+                    candidates[backup.table.table_id].append((run, key))
+        needed: set[str] = set()
 
-    async def _reduce(self, surplus: list[ScheduleEntry], needed: dict[str, set[str]], check: ArchiveCheck) -> None:
-        """Discard these runs, except for the `needed` backups of tables and the newest complete run that has one."""
-        has_complete = False
-        for run in surplus:
-            if not (spared := needed.get(run.name)):
-                await self.discard(run)
-                continue
-            with self._noting_refusal(run):
-                copy = None if has_complete or run.is_remnant else await self.good_copy(run, check)
-                if copy is not None and not copy.lacks:
-                    has_complete = True
-                elif await self._mark(run, remnant := replace(run, is_remnant=True)):
-                    await self.delete(remnant, spared)
+        async def find(table: str) -> None:
+            has_unfinished = False
+            for run, key in candidates[table]:
+                if has_unfinished and not run.root:
+                    continue
+                needed.add(key)
+                with self._noting_refusal(run):
+                    if not await check.is_restorable(parts[run.name][key].source):
+                        needed.remove(key)
+                    elif run.root:
+                        return
+                    else:
+                        has_unfinished = True
+
+        await for_each(sorted(tables), find)
+        return needed
 
     @contextmanager
     def _noting_refusal(self, run: ScheduleEntry) -> Iterator[None]:
@@ -161,14 +190,16 @@ class Retention:
         """Mark a run as one that does not count, and is to be deleted."""
         await self._mark(run, replace(run, state="discarded"))
 
-    async def delete_fragments(self) -> None:
-        """Delete the discarded runs that have no copy of the catalog."""
-        for run in (await read_schedule(self._admin)).in_state("discarded"):
-            with suppress(AccessDeniedError):  # `apply` tries again, and reports it
-                if await self._copy(run) is None:
-                    await self.delete(run)
+    async def withdraw(self, run: ScheduleEntry) -> None:
+        """Delete what a run has written after it was taken for dead. Parts of a run that is still listed remain."""
+        topology = await self._admin.topology()
+        schedule = BACKUP_SCHEDULES.get(topology.records, OWN) or BackupSchedule()
+        if any(each.name == run.name for each in schedule.runs):
+            await self._store.delete(cluster_backup_key(own_root(topology), run.name))
+        else:
+            await self._delete(run)
 
-    async def delete(self, run: ScheduleEntry, spared: Collection[str] = ()) -> None:
+    async def _delete(self, run: ScheduleEntry, spared: Collection[str] = ()) -> None:
         """Delete whatever exists of a backup, except for the tables' backups with the `spared` ids."""
         topology, copy = await self._admin.topology(), await self._copy(run)
         if (root := own_root(topology)) and (copy is None or run.has_made(copy)):  # else a manual one has its name
@@ -188,19 +219,13 @@ class Retention:
         await change_schedule(self._admin, lambda old: old.without(run.name))
 
 
-def _parts_by_name(topology: Topology) -> dict[str, dict[str, Backup]]:
+def _parts_by_name(topology: Topology) -> defaultdict[str, dict[str, Backup]]:
     """Return this cluster's backups of tables by their name, which is that of their cluster backup, and by id."""
     parts: defaultdict[str, dict[str, Backup]] = defaultdict(dict)
     for key, backup in BACKUPS.all(topology.records).items():
         if not backup.foreign:
             parts[backup.name][key] = backup
     return parts
-
-
-def _lacking_in_all(kept: list[CatalogCopy]) -> set[str]:
-    """Return the UUIDs of the tables that one of the backups lacks, and none holds."""
-    lacking = {lack.table_id for copy in kept for lack in copy.lacks.values()}
-    return lacking - {table.table_id for copy in kept for table in copy.tables}
 
 
 def _has_more(copy: CatalogCopy | None, kept: list[CatalogCopy]) -> bool:

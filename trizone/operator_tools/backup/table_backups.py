@@ -19,7 +19,7 @@ from trizone.dynamo.errors import ApiError
 from trizone.dynamo.table import Table
 from trizone.operator_tools.backup.patience import Patience
 from trizone.operator_tools.backup.verify import ArchiveCheck
-from trizone.toolkit.terminal.progress import NO_STATUS, ProgressCallback, status_of_parts
+from trizone.toolkit.terminal.progress import NO_STATUS, ProgressCallback, ProgressEvent, status_of_parts
 
 T = TypeVar("T")
 CALLS_AT_ONCE: Final = 8
@@ -71,11 +71,22 @@ class TableBackups:
         """
         try:
             topology, problems = await self._wait(on_progress)
+            await self._check(topology, problems, ArchiveCheck(store, read_data=False), on_progress)
         finally:
             on_progress(NO_STATUS)
-        check = ArchiveCheck(store, read_data=False)
+        topology = await self._admin.topology()
+        for table in [table for table, key in self.keys.items() if BACKUPS.get(topology.records, key) is None]:
+            del self.keys[table]
+            self.failures[table] = "Its backup failed or was deleted; see trizone status"
+        return topology
+
+    async def _check(
+        self, topology: Topology, problems: dict[int, str], check: ArchiveCheck, on_progress: ProgressCallback
+    ) -> None:
+        """Give up the backups that are unfinished or damaged."""
 
         async def judge(table: int) -> None:
+            on_progress(ProgressEvent("status", "Checking the tables' backups"))
             if (backup := BACKUPS.get(topology.records, self.keys[table])) is None:
                 return
             if not backup.available:
@@ -84,11 +95,6 @@ class TableBackups:
                 await self._give_up(table, "Its new backup was damaged; see trizone archive verify")
 
         await for_each(list(self.keys), judge)
-        topology = await self._admin.topology()
-        for table in [table for table, key in self.keys.items() if BACKUPS.get(topology.records, key) is None]:
-            del self.keys[table]
-            self.failures[table] = "Its backup failed or was deleted; see trizone status"
-        return topology
 
     async def _wait(self, on_progress: ProgressCallback) -> tuple[Topology, dict[int, str]]:
         """Return the catalog and the tables' problems once all backups have ended, or the rest are stuck."""

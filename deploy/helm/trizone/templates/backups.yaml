@@ -9,6 +9,7 @@ spec:
   concurrencyPolicy: Forbid
   jobTemplate:
     spec:
+      # A retry replaces the partial backup of the attempt before it, so retries push no older backups out.
       backoffLimit: 3
       # A pod that never starts does not count as a failure, and would keep all later runs from starting.
       activeDeadlineSeconds: {{ int .Values.jobs.backupDeadlineSeconds }}
