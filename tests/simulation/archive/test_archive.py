@@ -218,21 +218,22 @@ def test_objects_that_no_window_or_backup_needs_are_deleted():
         await world.put("a")
         await world.recover(RecoveryPeriodInDays=2)
         backup, times, counts = await world.back_up(), [], []
-        for key in "bcdefgh":
+        for key in "bcdefghij":
             await advance(world.clock, DAY_S)
             await world.put(key)
             times.append(await world.moment())
             await asyncio.sleep(3)
             counts.append(len(world.objects()))
-        assert counts[0] < counts[-3] == counts[-1]
-        assert await world.restored(times[-2]) == "abcdefg"
+        assert counts[0] < counts[-1]
+        assert counts[-4:-2] == counts[-2:]  # they repeat with each recovery period, which has one snapshot
+        assert await world.restored(times[-2]) == "abcdefghi"
         assert (await world.recover(RecoveryPeriodInDays=35))["EarliestRestorableDateTime"] > times[-4]
         await world.call("DeleteTable", TableName=TABLE)
         assert await world.restored(backup) == "a"
         await world.call("DeleteBackup", BackupArn=backup)
         await advance(world.clock, 34 * DAY_S)
         (last,) = await world.call("ListBackups", BackupType="ALL")
-        assert await world.restored(last["BackupArn"]) == "abcdefgh"
+        assert await world.restored(last["BackupArn"]) == "abcdefghij"
         world.clock.skew += DAY_S
         await asyncio.sleep(5)
         assert (await world.call("ListBackups", BackupType="ALL"), bool(world.objects())) == ([], True)
