@@ -133,8 +133,8 @@ class ArchiverContext:
         self.settings = settings
         self.needs = needs
         self.turns = Turns()
-        self.copy_turns = NodeTurns(PARTS_AT_ONCE)
-        self.small_copy_turns = NodeTurns(TABLES_AT_ONCE)
+        self.copy_turns = NodeTurns(clock, PARTS_AT_ONCE)
+        self.small_copy_turns = NodeTurns(clock, TABLES_AT_ONCE)
         """For the tables that fit into one run, which thus never wait for a large one."""
         self.ages = Ages(clock)
         self.full_at = float("-inf")  # the boot time at which the archive last refused an object for lack of space
@@ -157,7 +157,7 @@ class ArchiverContext:
 
         By default, snapshots and backups thus run at full speed while they disturb no client.
         """
-        with Activity.working():
+        with Activity.waiting():
             if self.settings.archive_limits_idle:
                 await self.pace(size, busy=busy)
             elif busy:

@@ -217,14 +217,13 @@ class ArchiveService:
             self._archiver.wake()
         report.fractions.update({each.id: each.fraction for each in self.work() if each.fraction})
         for table in tables:
-            archiver = self._table_archiver(table)
-            if problem := self._problem_of(table):  # a step that fails again and again is no progress
-                report.problems[table] = problem
-            elif archiver is not None:
+            problem = self._problem_of(table)
+            if (archiver := self._table_archiver(table)) is not None:
+                problem = problem or next(archiver.problems(), "")
                 if (idle_s := archiver.activity.idle_s) < inf:
                     report.idle_s[table] = idle_s
-                if problem := next(archiver.problems(), ""):
-                    report.problems[table] = problem
+            if problem:
+                report.problems[table] = problem
         return report
 
     async def _window(self, table: int) -> admin_pb2.ArchiveReply:

@@ -6,7 +6,8 @@ These tasks never write the table's manifest: table_archiver.py has their progre
 and finishes the snapshot.
 
 A part takes two kinds of turns at its partition's leader. Its table's turn lasts until it is done, so that a node has
-only a few unverified parts to lose. The turn that all tables share lasts for one run, so that no table waits for long.
+only a few unverified parts to lose. The turn that all tables share lasts for one run, so that no table waits for long,
+or for one verification of a store, so that a node has only a few of those open.
 """
 
 from __future__ import annotations
@@ -18,6 +19,7 @@ from typing import Final
 
 from msgspec.structs import astuple
 
+from trizone.autoadmin.archive.activity import FAILING_S, Activity
 from trizone.autoadmin.archive.context import ArchiverContext
 from trizone.autoadmin.archive.node_turns import NodeTurns
 from trizone.autoadmin.archive.snapshot_part import CopiedKeys, PartCopy
@@ -53,7 +55,7 @@ class SnapshotCopy:
     """One snapshot in progress: the manifest's unfinished one, or else a new one. Call `close` when done with it.
 
     `sizes()` returns the bytes of the table's partitions by id, as far as known. `wake` is called when there is
-    something to record, to finish or to report.
+    something to record, to finish or to report. `activity` is the table's, and hears of every step.
     """
 
     def __init__(
@@ -62,6 +64,7 @@ class SnapshotCopy:
         context: ArchiverContext,
         sizes: Callable[[], Mapping[int, int]],
         wake: Callable[[], None],
+        activity: Activity,
     ) -> None:
         saved = writer.saved
         self._writer = writer
@@ -69,6 +72,7 @@ class SnapshotCopy:
         self._context = context
         self._sizes = sizes
         self._wake = wake
+        self._activity = activity
         # The snapshot's start time. The saved manifest has the table's changes from `origin` up to `through`.
         self._first = saved.through if saved.is_current else saved.origin
         if saved.unfinished is not None:
@@ -77,8 +81,8 @@ class SnapshotCopy:
         self._parts: list[PartCopy] = []  # in key order; empty until the first step
         self._size = 0  # of the table at the first step
         self._tasks = Tasks()
-        self._turns = NodeTurns()
-        self._failures: dict[PartCopy, str] = {}  # of the parts whose last step has failed
+        self._turns = NodeTurns(context.clock)
+        self._failures: dict[PartCopy, tuple[float, str]] = {}  # the boot time and reason, if the last step has failed
         self._error: Exception | None = None  # one that no storage node has caused, until `step` raises it
         self._is_refused = False  # whether the last upload has failed
         self._refused_turn = asyncio.Lock()
@@ -108,7 +112,7 @@ class SnapshotCopy:
     @property
     def problem(self) -> str:
         """Why a part does not advance; empty if all do."""
-        return next(iter(self._failures.values()), "")
+        return next((reason for _, reason in self._failures.values()), "")
 
     @property
     def needs_record(self) -> bool:
@@ -187,6 +191,7 @@ class SnapshotCopy:
             PartCopy(self._table, self._context, state.progress, high, state.runs)
             for state, high in zip(states, highs, strict=True)
         ]
+        self._activity.note()
         self._start(self._parts)
 
     def _partitions(self) -> list[tuple[Partition, int]]:
@@ -222,6 +227,7 @@ class SnapshotCopy:
 
     async def _copy(self, part: PartCopy) -> None:
         """Copy a part to its end. After a failure it pauses, and lets the node's other parts go first."""
+        self._activity.adopt_task()
         pauses = Backoff(RETRY_MIN_S, RETRY_MAX_S)
         while not part.is_read:
             try:
@@ -229,7 +235,9 @@ class SnapshotCopy:
                 await self._copy_from_leader(part)
             except Exception as error:
                 is_new = part not in self._failures
-                self._failures[part] = error.message if isinstance(error, ApiError) else str(error)
+                reason = error.message if isinstance(error, ApiError) else str(error)
+                self._failures[part] = self._context.clock.boottime(), reason
+                self._activity.note_failure()
                 if not isinstance(error, ApiError):
                     self._error = error
                 if is_new:
@@ -254,10 +262,22 @@ class SnapshotCopy:
                     if self._is_refused:
                         await asyncio.sleep(REFUSED_PAUSE_S)
                 async with shared.take(leader):
-                    has_gone_back = not await part.step(self._upload, node)
-                self._failures.pop(part, None)
-                if self.needs_record:
-                    self._wake()
+                    has_gone_back = not await self._take_step(part, node)
+                    while part.is_verifying:
+                        has_gone_back = not await self._take_step(part, node)
+
+    async def _take_step(self, part: PartCopy, node: int) -> bool:
+        """Take a `PartCopy.step`, and note the progress.
+
+        That also ends other parts' failures that have not recurred, because their next try may be hours away.
+        """
+        has_advanced = await part.step(self._upload, node)
+        self._activity.note()
+        recent = self._context.clock.boottime() - FAILING_S
+        self._failures = {each: last for each, last in self._failures.items() if each is not part and last[0] > recent}
+        if self.needs_record:
+            self._wake()
+        return has_advanced
 
     def _partition_of(self, part: PartCopy) -> Partition | None:
         """Return the partition that the part's next request goes to, unless the table was deleted."""

@@ -97,6 +97,8 @@ class PartCopy:
         self.runs = runs
         self.seen: dict[KeyRange, int] = {}
         """The log position at which each partition was last read, by its keys."""
+        self.is_verifying = False
+        """Whether the last step has left a verification open at the leader."""
         self._table = table
         self._context = context
 
@@ -134,8 +136,10 @@ class PartCopy:
             unverified = unverified or Unverified(source, start)
             if unverified.source != source:  # a split, a new leader or another file
                 self.progress = self.progress.advanced(start, len(self.runs), unverified).gone_back()
+                self.is_verifying = False
                 del self.runs[self.progress.runs :]  # the sweep deletes their objects
                 return False
+            self.is_verifying = found.verifying
             if found.verifying:  # the leader has not finished its verification
                 checked += VERIFY_STEP_BYTES
                 await context.pace_backup(VERIFY_STEP_BYTES, busy=found.busy, node=node)
@@ -152,6 +156,8 @@ class PartCopy:
                 unverified = replace(unverified, size=size, items=items)
                 if start >= page.partition.high or self.progress.has_full_round(unverified, reply.items):
                     unverified = replace(unverified, is_due=True)
+                    if builder.raw_size and page.partition.high >= self.high:
+                        break  # if the upload fails, no verification stays open
         if builder.raw_size:
             self.runs.append(await upload(builder))
         self.progress = self.progress.advanced(start, len(self.runs), unverified)

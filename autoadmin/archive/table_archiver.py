@@ -211,8 +211,6 @@ class TableArchiver:
             return
         self.problem = self._snapshot.problem if self._snapshot else ""
         self._has_logged_failure &= bool(self.problem)
-        if self._backups.is_busy:
-            self.activity.note()
         if not (self._upkeep.is_busy or self._backups.is_busy or self._is_finished):
             await wait_at_most(self._woken, max(0.001, self._next_copy_at - self._context.clock.boottime()))
 
@@ -360,6 +358,8 @@ class TableArchiver:
             raise
         finally:
             answer_flushes()
+        if self._backups.is_busy:
+            self.activity.note()
         await self._run_upkeep()
         if self._context.clock.boottime() - self._changed_at >= SETTLE_S:
             await self._writer.settle()
@@ -429,7 +429,7 @@ class TableArchiver:
         def sizes() -> dict[int, int]:
             return self._changes.sizes if self._changes else {}
 
-        self._snapshot = SnapshotCopy(self._writer, self._context, sizes, self.wake)
+        self._snapshot = SnapshotCopy(self._writer, self._context, sizes, self.wake, self.activity)
         return self._snapshot
 
     async def _advance_snapshot(self, changes: ChangeCopy, needs: Needs) -> None:

@@ -5,6 +5,7 @@ from collections import Counter
 from contextlib import contextmanager
 from unittest.mock import patch
 
+from tests.simulation.checkers.restores import table_request
 from tests.simulation.scenarios.histories import TABLE, archived_items
 from tests.support.waiting import until
 from trizone.autoadmin.archive import snapshot_part
@@ -25,6 +26,12 @@ async def fill(copy, count=ITEMS, table=TABLE):
         assert not (await copy.call("BatchWriteItem", RequestItems={table: puts[at : at + 25]}))["UnprocessedItems"]
     if table == TABLE:
         copy.items |= versions
+
+
+async def add_table(copy, name, items):
+    await copy.call("CreateTable", **table_request(name))
+    await copy.expect(lambda: copy.topology.table_named(name).status == "ACTIVE", "create a table")
+    await fill(copy, items, name)
 
 
 def archiver_of(copy):

@@ -1,6 +1,7 @@
 """Partitions are copied at once, within the bounds for each node and for auto-admin."""
 
 import asyncio
+from collections import Counter
 from contextlib import ExitStack
 from unittest.mock import patch
 
@@ -9,6 +10,7 @@ import pytest
 from tests.simulation.archive.snapshots import (
     ITEMS,
     RUN_ITEMS_MAX,
+    add_table,
     archiver_of,
     assert_finishes,
     begin_backup,
@@ -18,15 +20,17 @@ from tests.simulation.archive.snapshots import (
     traffic_of,
 )
 from tests.simulation.archive.stories import Disk, folder_of, problems, run
-from tests.simulation.checkers.restores import recovery_request, table_request
+from tests.simulation.checkers.restores import recovery_request
 from tests.simulation.cold.pages import Coldness, cold_pages
 from tests.simulation.scenarios.histories import TABLE
+from tests.support.simulated.process import current_process
 from tests.support.waiting import until
 from trizone.autoadmin.archive import context, node_turns
 from trizone.cluster.runtime.pace import BUSY_RATE
 from trizone.dynamo.errors import unavailable
 from trizone.storagenode.core.load_level import LoadGauge, NodeJob
 from trizone.storagenode.feeds import archive_feed
+from trizone.storagenode.replicas.verified_copy import VerifiedCopy
 from trizone.storagenode.state.changes import archive_reads
 
 pytestmark = pytest.mark.extended
@@ -34,12 +38,6 @@ pytestmark = pytest.mark.extended
 
 def now():
     return asyncio.get_running_loop().time()
-
-
-async def add_table(copy, name, items):
-    await copy.call("CreateTable", **table_request(name))
-    await copy.expect(lambda: copy.topology.table_named(name).status == "ACTIVE", "create a table")
-    await fill(copy, items, name)
 
 
 def test_nine_nodes_take_at_most_half_the_time_of_three(monkeypatch):
@@ -199,3 +197,36 @@ def test_a_long_verification_ends_although_changes_are_confirmed_meanwhile(monke
             assert await until(is_finished, 120, 0.5)
 
     run(story, partitions=1)
+
+
+@pytest.mark.parametrize(
+    ("tables", "archive"), [(10, "ample"), (10, "reserve"), pytest.param(300, "ample", marks=pytest.mark.slow)]
+)
+def test_a_node_has_few_verifications_open_however_many_tables_wait(tables, archive, monkeypatch):
+    """With 5 items a partition fills most of a run, so its verification is due while that is not uploaded yet."""
+    counts, nodes, step = set(), {}, VerifiedCopy.step
+
+    def counted_step(verified, rows):
+        nodes[verified] = current_process().name
+        has_passed = step(verified, rows)
+        counts.update(Counter(node for each, node in nodes.items() if each.is_verifying).values())
+        return has_passed
+
+    monkeypatch.setattr(archive_feed, "STEP_ROWS", 2)
+
+    async def story(copy, _):
+        names = [f"table-{number}" for number in range(tables)]
+        for name in names:
+            await add_table(copy, name, 5)
+        with traffic_of(copy, read_s=0.02, store_s=0) as traffic, patch.object(VerifiedCopy, "step", counted_step):
+            may_read = asyncio.Event()
+            traffic.before_read = lambda _: may_read.wait()
+            backups = [await begin_backup(copy, name) for name in names]
+            disk = Disk(copy.world.store, archive)
+            may_read.set()
+            await asyncio.sleep(0 if archive == "ample" else 10)
+            disk.state = "ample"
+            assert await until(lambda: all(is_available(copy, key) for key, _ in backups), 300, 0.5)
+
+    run(story, partitions=1)
+    assert max(counts) <= node_turns.PER_NODE

@@ -35,7 +35,7 @@ _log = logging.getLogger(__name__)
 
 
 class BackupActivity(NamedTuple):
-    """The archiver's report on some tables, by their ids. `idle_s` has only those that work without a problem.
+    """The archiver's report on some tables, by their ids. `idle_s` has those that have done any work.
 
     With `has_claim`, the folder that the catalog names is this cluster's, and not that of a cluster it was copied from.
     `turn_wait_s` is how long a table now waits before each of its steps.
