@@ -95,11 +95,14 @@ class BackupKeeper:
             await reading.close()
 
     async def step(self, needs: Needs) -> None:
-        """Record deletions, and then do about one run's worth of work. New backups go before those to adopt."""
+        """Record deletions, and then do about one run's worth of work. New backups go before those to adopt.
+
+        They wait while a report of damage is unchecked, because the read-back skips older runs.
+        """
         self.is_busy = False
         if needs.deleted:
             await self._record_deletions(needs.deleted)
-        if needs.creating or needs.unlisted or self._verification or self._failures:
+        if (needs.creating or needs.unlisted or self._verification or self._failures) and not needs.reported:
             now = self._context.clock.boottime()
             self._failures = {key: each for key, each in self._failures.items() if now - each[0] < TRY_AGAIN_S}
             creating = self.without_failed(needs.creating)
@@ -145,7 +148,9 @@ class BackupKeeper:
             if reading.snapshot is not None and reading.contents.keys is not None:  # the table may have a new key
                 reading.contents = replace(reading.contents, keys=self._writer.saved.keys)
             try:
-                if await self._copy_inherited(reading) and await reading.step():
+                is_read = await self._copy_inherited(reading) and await reading.step()
+                reading.require_no_new_damage()
+                if is_read:
                     await self._check_count_and_publish(reading, backups)
             except ArchiveDamagedError as error:
                 await self.close()

@@ -25,6 +25,7 @@ from trizone.cluster.archive.records import (
     BACKUPS,
     DELETED_BACKUPS,
     OWN,
+    REPORTED_DAMAGE,
     ROOTS,
     SYSTEM_BACKUP_S,
     ArchivedPeriod,
@@ -61,6 +62,8 @@ class Needs:
     """Whether a running job, such as a restore, reads the table's objects."""
     suspects: dict[str, str] = field(default_factory=dict)
     """By the id of a job that found an object damaged: a text that contains the object's name."""
+    reported: tuple[str, ...] = ()
+    """The names of the objects that a command has found damaged, until they are checked."""
     follows: bool = False
     """Whether the archive needs the table's changes."""
 
@@ -106,7 +109,16 @@ def needs_of(topology: Topology) -> dict[int, Needs]:
             needs[source.table].is_read = True
         elif source.table in needs:
             needs[source.table].suspects[key] = suspect
+    for table, reported in REPORTED_DAMAGE.all(topology.records).items():
+        needs[int(table)].reported = reported
     return dict(needs)
+
+
+def without_reported(catalog: Catalog, table: int, checked: Collection[str]) -> CatalogChange | None:
+    """Remove the checked names from the table's report of damage, which a command may have extended meanwhile."""
+    reported = REPORTED_DAMAGE.get(catalog.topology.records, str(table)) or ()
+    left = tuple(name for name in reported if name not in checked)
+    return with_records(catalog, REPORTED_DAMAGE, {str(table): left or None})
 
 
 def _has_recovery(record: CatalogTable) -> bool:

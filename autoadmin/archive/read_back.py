@@ -55,6 +55,7 @@ class ReadBack:
         self._unread: list[Run] | None = None  # new runs that the count passes over; None before the first step
         self._tallies: AsyncGenerator[Tally, None] | None = None  # the suspended reader
         self._steps = 0
+        self._known_damage = writer.saved.damaged
 
     async def close(self) -> None:
         """Close the suspended reader."""
@@ -82,6 +83,13 @@ class ReadBack:
                 await self._context.pace_backup(read // READ_SPEEDUP)
                 return False
         return True
+
+    def require_no_new_damage(self) -> None:
+        """Raise ArchiveDamagedError if the scrub or anything else has found one of the runs damaged since the start."""
+        if found := set(self._writer.saved.damaged).difference(self._known_damage):
+            for run in self.contents.runs:
+                if run.name in found:
+                    raise ArchiveDamagedError(run.name)
 
     async def remember(self) -> None:
         """Record the finished count, which has proved right, if later backups may share its snapshot."""

@@ -308,7 +308,8 @@ class ArchiveService:
         if lock_reason(topology, table) or self._control.view.is_halted(topology, table):
             return manifest.is_current and manifest.snapshots[-1].first >= manifest.sealed_since
         has_snapshot_after_damage = manifest.snapshots[-1].first >= manifest.damaged_at
-        return cut.exact and has_snapshot_after_damage and not self._table_needs(cut.source.table).is_backing_up
+        needs = self._table_needs(table)
+        return cut.exact and has_snapshot_after_damage and not (needs.is_backing_up or needs.reported)
 
     def _table_archiver(self, table: int) -> TableArchiver | None:
         return None if self._archiver is None else self._archiver.tables.get(table)

@@ -17,7 +17,7 @@ from collections.abc import Callable, Iterable
 from msgspec.structs import replace
 
 from trizone.autoadmin.archive.context import ArchiverContext
-from trizone.autoadmin.archive.needs import Needs
+from trizone.autoadmin.archive.needs import Needs, without_reported
 from trizone.autoadmin.archive.sweep import Sweeper
 from trizone.autoadmin.archive.writer import NoRoomToCopyError, TableWriter
 from trizone.cluster.archive import names
@@ -59,7 +59,7 @@ class Upkeep:
 
     async def step(self, needs: Callable[[], Needs], in_use: Iterable[Run]) -> None:
         """Do one step of each kind of maintenance that is due. `in_use` are runs that must not be deleted."""
-        await self._examine(needs().suspects)
+        await self._examine(needs())
         await self._prune(needs())
         await self._merge()
         await self._sweeper.step(needs(), (*in_use, *self._unscrubbed, *self._uncopied))
@@ -139,18 +139,23 @@ class Upkeep:
                 run.name for run in saved.runs if merged.older == saved.older and run not in merged.runs
             )
 
-    async def _examine(self, suspects: dict[str, str]) -> None:
-        """Verify the objects that failed jobs reported as damaged. `suspects` has a text that names them, by job id.
+    async def _examine(self, needs: Needs) -> None:
+        """Verify the objects that failed jobs and commands have reported as damaged.
 
-        The report alone proves nothing, because the router that ran the job may have been given another archive.
+        A report alone proves nothing, because the router or command may have been given another archive.
         """
-        self._examined &= suspects.keys()
-        for job, named in suspects.items():
-            if job not in self._examined:
-                for run in [run for run in await self._all_runs(with_backups=True) if run.name in named]:
-                    await self._verify(run)
-                self._examined.add(job)
-                self._sweeper.soon()
+        self._examined &= needs.suspects.keys()
+        texts = [*needs.reported, *(text for job, text in needs.suspects.items() if job not in self._examined)]
+        if not texts:
+            return
+        named = " ".join(texts)
+        for run in [run for run in await self._all_runs(with_backups=True) if run.name in named]:
+            await self._verify(run)
+        self._examined.update(needs.suspects)
+        self._sweeper.soon()
+        if needs.reported:
+            table = self._writer.folder.table
+            await self._context.control.change(lambda catalog: without_reported(catalog, table, needs.reported))
 
     async def _all_runs(self, *, with_backups: bool) -> list[Run]:
         """Return the table's runs, oldest first, and record any damage to the documents that list them."""

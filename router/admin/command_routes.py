@@ -20,6 +20,7 @@ from trizone.cluster.clients.commands import (
     DiscardStreams,
     ManageNodes,
     ReadJob,
+    ReportDamage,
     SplitPartition,
     ThrottleTable,
     Throttling,
@@ -41,6 +42,7 @@ RELAYED: Final[tuple[type[AdminCommand[Any]], ...]] = (
     ChangeUpgrade,
     AcknowledgeEvents,
     DiscardStreams,
+    ReportDamage,
 )
 """None of them reads or changes users."""
 _INSTEAD: Final = "name the cluster with --config or --data"

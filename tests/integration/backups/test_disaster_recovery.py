@@ -13,7 +13,10 @@ from tests.simulation.checkers.restores import recovery_request, table_request
 from tests.support.launching import running
 from tests.support.waiting import eventually
 from trizone.__main__ import main
+from trizone.cluster.clients.commands import ReportDamage
+from trizone.dynamo.errors import unavailable
 from trizone.operator_tools.backup import restore
+from trizone.toolkit.client import connect, router_client
 
 pytestmark = pytest.mark.timeout(240)
 
@@ -67,6 +70,36 @@ def test_verify_names_the_damage_and_a_restore_takes_the_last_intact_time(site):
         former = f"latest-{last.parents[2].name}"
         site.command("cluster", "restore", former, "--time", early.isoformat())
         assert contents(client, "orders") == {"a": 1}
+
+
+@pytest.mark.slow
+def test_verify_tells_auto_admin_of_damage_and_only_warns_if_it_cannot(site, monkeypatch):
+    def verify(*target):
+        return site.command("archive", "verify", "--read-data", *target, code=1, alone=bool(target))
+
+    def is_known(path):
+        return any(path.name in each for each in connect(site.folder / "only").status().archive.problems)
+
+    with site.cluster("only") as client:
+        client.create_table(**table_request("orders"))
+        put(client, "orders", a=1)
+        back_up(client, "orders")
+        damaged = min(site.archive.glob("clusters/*/data/*/*"), key=lambda path: path.name)
+        damaged.write_bytes(b"?" + damaged.read_bytes()[1:])
+        assert "uto-admin" not in verify("--archive", site.archive)
+        with monkeypatch.context() as patched:
+            patched.setattr(router_client, "COMMANDS_PATH", "/trizone/commands/Unknown")  # as for an older router
+            patched.setattr(ReportDamage, "run", refuse)
+            for target in ((), (site.endpoint,)):
+                assert "warning: auto-admin was not told" in verify(*target)
+        assert not is_known(damaged)
+        assert "Auto-admin checks" in verify(site.endpoint)
+        eventually(lambda: is_known(damaged), "auto-admin has found the damage")
+        assert "Auto-admin checks" in verify()
+
+
+async def refuse(*_) -> int:
+    raise unavailable("No auto-admin answers.")
 
 
 @pytest.mark.slow

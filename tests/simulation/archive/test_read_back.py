@@ -6,16 +6,23 @@ from unittest.mock import patch
 
 import pytest
 
+from tests.simulation.archive.snapshots import archiver_of
 from tests.simulation.archive.stories import DAY_S, advance, folder_of, problems, restored, run, watch
 from tests.simulation.harness.keys import cipher_of
-from tests.simulation.scenarios.histories import TABLE
+from tests.simulation.identity.world import operator_of
+from tests.simulation.scenarios.histories import TABLE, archived_items
 from trizone.autoadmin.archive import read_back, upkeep
 from trizone.cluster.archive import manifest as manifests
+from trizone.cluster.archive.catalog_copy import copy_of
 from trizone.cluster.archive.folder import TableFolder
 from trizone.cluster.archive.history import items_of
-from trizone.cluster.archive.records import BACKUPS
+from trizone.cluster.archive.names import claim_of, object_name
+from trizone.cluster.archive.records import BACKUPS, REPORTED_DAMAGE
+from trizone.cluster.clients.commands import ReportDamage
+from trizone.cluster.features import Feature
 from trizone.cluster.key_range import ALL_KEYS
 from trizone.dynamo.keys import next_key
+from trizone.operator_tools.backup.verify import ArchiveCheck
 
 pytestmark = pytest.mark.extended
 ITEMS = 400
@@ -134,6 +141,110 @@ def test_a_backup_does_not_build_on_a_damaged_part(damage, encrypted):
         await check_restores(copy)
 
     run(story, encrypted=encrypted)
+
+
+async def verify_and_report(copy):
+    """Do what `trizone archive verify --read-data` does, and return how many tables it reports."""
+    report = await ArchiveCheck(copy.world.store, read_data=True).verify(copy_of(copy.topology, 0))
+    return await ReportDamage(tuple(report.damage)).run(operator_of(copy.cluster))
+
+
+def reports(copy):
+    return REPORTED_DAMAGE.all(copy.topology.records)
+
+
+@pytest.mark.rotating_repeats
+@pytest.mark.parametrize("then", ["at once", "after a failover"])
+def test_a_backup_does_not_build_on_a_part_that_verify_has_found_damaged(then):
+    async def story(copy, objects):
+        await fill(copy)
+        await copy.back_up()
+        lost = (await snapshot_runs(copy))[7].name
+        DAMAGES["flipped"](objects, folder_of(copy).data + lost)
+        copy.world.store.delay_s = 0.02
+        assert await verify_and_report(copy) == 1
+        if then == "after a failover":
+            assert lost not in problems(copy)
+            await copy.fail_over()
+        copy.backups.clear()
+        await copy.back_up()
+        assert lost in problems(copy)
+        assert not reports(copy)
+        await check_restores(copy)
+
+    run(story)
+
+
+@pytest.mark.rotating
+def test_a_deletion_waits_for_the_check_of_reported_damage():
+    async def story(copy, objects):
+        await fill(copy)
+        await copy.back_up()
+        DAMAGES["flipped"](objects, folder_of(copy).data + (await snapshot_runs(copy))[7].name)
+        copy.world.store.delay_s = 0.002
+        assert await verify_and_report(copy) == 1
+        await copy.call("DeleteTable", TableName=TABLE)
+
+        def system_backups():
+            return [each for each in BACKUPS.all(copy.topology.records).values() if each.expires and each.available]
+
+        await copy.expect(system_backups, "finish the system backup")
+        assert await archived_items(copy.world.store, system_backups()[0].source) == copy.items
+
+    with patch.object(upkeep, "QUICK_CHECK_BYTES", 0):
+        run(story)
+
+
+def test_a_wrong_report_of_damage_changes_nothing():
+    async def story(copy, _objects):
+        await copy.note_moment()
+        await copy.back_up()
+        folder, admin = folder_of(copy), operator_of(copy.cluster)
+        before, (intact, *_) = (await folder.manifest()).snapshots, await snapshot_runs(copy)
+        elsewhere = TableFolder(None, "another", folder.table), TableFolder(None, folder.root, 999)
+        foreign = (*(each.data + intact.name for each in elsewhere), folder.data + "desktop.ini", folder.manifests, "")
+        assert await ReportDamage(foreign).run(admin) == 0
+        unknown = tuple(folder.data + object_name(claim_of(intact.name), number, 999) for number in range(100))
+        for keys in ((folder.data + intact.name,), unknown):
+            assert await ReportDamage(keys).run(admin) == 1
+            await copy.expect(lambda: not reports(copy), "examine the report")
+        await copy.back_up()
+        assert ((await folder.manifest()).snapshots, problems(copy)) == (before, "")
+
+    run(story)
+
+
+def test_damage_is_not_reported_to_a_cluster_that_reads_every_backup_back():
+    async def story(copy, objects):
+        await copy.note_moment()
+        DAMAGES["flipped"](objects, folder_of(copy).data + (await snapshot_runs(copy))[0].name)
+        assert await verify_and_report(copy) == 0
+        assert not reports(copy)
+
+    run(story, feature_level_max=Feature.RESUMED_BACKUPS - 1)
+
+
+def test_a_backup_is_not_published_with_a_part_that_the_scrub_finds_damaged_meanwhile():
+    async def story(copy, objects):
+        async def until_scrubbed(reading):
+            if lost in reading._writer.saved.damaged:
+                return await step(reading)
+            await asyncio.sleep(0.01)
+            return False
+
+        await fill(copy)
+        await copy.back_up()
+        copy.backups.clear()
+        lost, step = (await snapshot_runs(copy))[7].name, read_back.ReadBack.step
+        DAMAGES["flipped"](objects, folder_of(copy).data + lost)
+        with patch.object(read_back.ReadBack, "step", until_scrubbed):
+            backup = asyncio.create_task(copy.back_up())
+            await copy.expect(lambda: archiver_of(copy).read_items is not None, "read back")
+            await advance(copy.world.clock, 8 * DAY_S)
+            await backup
+        await check_restores(copy)
+
+    run(story)
 
 
 def test_few_changes_cause_a_snapshot_only_after_the_recovery_period():

@@ -15,9 +15,10 @@ import re
 import sys
 import time
 from pathlib import Path
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 from trizone.cluster.archive.periods import Period, exact_time
+from trizone.cluster.clients.commands import ReportDamage
 from trizone.cluster.clients.survey import Survey
 from trizone.cluster.configuration import environment_values
 from trizone.cluster.settings import ARCHIVE, RouterSettings, Settings
@@ -25,6 +26,7 @@ from trizone.errors import ClientError, CommandError
 from trizone.operator_tools.backup.verify import ArchiveTarget, Finding, Report, running_target, verify_archives
 from trizone.operator_tools.launcher.composition import overridden
 from trizone.toolkit.client import client_for, connect
+from trizone.toolkit.client.cluster_client import ClusterClient
 from trizone.toolkit.client.target import DATA_DEFAULT, Endpoint, SettingsFiles
 from trizone.toolkit.terminal.progress import ProgressEvent, StatusLine, clear_progress, replace_line, warn
 from trizone.toolkit.terminal.text import GREEN, RED, Styled, counted, print_table, printable
@@ -33,9 +35,16 @@ TERMINAL_INTERVAL_S: Final = 0.2
 LOG_INTERVAL_S: Final = 5.0
 
 
+class _Region(NamedTuple):
+    client: ClusterClient
+    settings: Settings
+    survey: Survey
+
+
 def verify_archive(arguments: argparse.Namespace) -> int:
     """Return 1 if anything is missing, damaged or partial, or a key cannot be used. Raises CommandError."""
-    targets = _targets(arguments)
+    surveys = _surveys(arguments) if arguments.archive is None else []
+    targets = _targets(arguments, surveys)
     read_data = arguments.read_data
     try:
         report = asyncio.run(verify_archives(targets, read_data=read_data, on_progress=_StatusPrinter().show))
@@ -45,14 +54,26 @@ def verify_archive(arguments: argparse.Namespace) -> int:
         print(json.dumps(_as_json(report), indent=2))
     else:
         _show(report, read_data=read_data)
+    if report.damage:
+        for region in surveys:
+            _report_damage(region.client, report)
     return int(not report.is_clean or bool(report.key_problems))
 
 
-def _targets(arguments: argparse.Namespace) -> list[ArchiveTarget]:
+def _report_damage(client: ClusterClient, report: Report) -> None:
+    """Tell auto-admin of the damaged objects, so that no new backup builds on them. A failure is only a warning."""
+    try:
+        if client.run(ReportDamage(tuple(report.damage))):
+            warn("Auto-admin checks the damaged objects now. New backups will not build on them.")
+    except ClientError as error:
+        warn(f"warning: auto-admin was not told of the damage, so new backups may build on it. {error}")
+
+
+def _targets(arguments: argparse.Namespace, surveys: list[_Region]) -> list[ArchiveTarget]:
     """Return the archive that --archive names, or else that of each running region, with the settings of --set."""
     values = dict(arguments.set)
     if arguments.archive is None:
-        running = (running_target(settings, survey) for settings, survey in _surveys(arguments))
+        running = (running_target(settings, survey) for _, settings, survey in surveys)
         return [ArchiveTarget(overridden(settings, values), cluster) for settings, cluster in running]
     if arguments.data is not DATA_DEFAULT or arguments.port or arguments.url or arguments.endpoint:
         raise CommandError("Name either a cluster or an --archive.")
@@ -69,14 +90,14 @@ def _url(archive: str) -> str:
     return archive
 
 
-def _surveys(arguments: argparse.Namespace) -> list[tuple[Settings, Survey]]:
-    """Return the settings of each running region, with the current state of its processes."""
+def _surveys(arguments: argparse.Namespace) -> list[_Region]:
+    """Return the client and settings of each running region, with the current state of its processes."""
     client = client_for(arguments)
     if isinstance(client.target, Endpoint):
-        return [(_plain_settings([]), client.survey())]
+        return [_Region(client, _plain_settings([]), client.survey())]
     regions = client.regions()
     try:
-        return [(each.settings, each.survey()) for each in regions]
+        return [_Region(each, each.settings, each.survey()) for each in regions]
     except ClientError as error:
         if arguments.config:
             raise

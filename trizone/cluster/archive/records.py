@@ -169,6 +169,8 @@ ROOTS: Final = RecordKind("archive", ArchiveRoot)
 BACKUPS: Final = RecordKind("backup", Backup)
 DELETED_BACKUPS: Final = RecordKind("deleted-backup", ArchivedPeriod)
 """By the backup's id, from its deletion until the archive has recorded that."""
+REPORTED_DAMAGE: Final[RecordKind[tuple[str, ...]]] = RecordKind("reported-damage", tuple[str, ...])
+"""By a table's id, the names of objects that a command has found damaged, until auto-admin has checked them."""
 RESTORED_FROM: Final = RecordKind("restored-from", float)
 """By root, when this cluster was restored from another one."""
 FALLBACKS: Final = RecordKind("restore-fallback", str)

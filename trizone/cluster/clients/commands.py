@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import asyncio
+from collections import defaultdict
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
+from functools import partial
 from typing import Annotated, Any, Final, Generic, Literal, TypeVar
 
 import msgspec
@@ -12,6 +14,8 @@ from google.protobuf.message import Message
 from msgspec.structs import replace
 
 from trizone.cluster import ledger
+from trizone.cluster.archive import names
+from trizone.cluster.archive.records import BACKUPS, OWN, REPORTED_DAMAGE, ROOTS
 from trizone.cluster.catalog.acknowledgements import ACKNOWLEDGED, EVENTS, KEPT_MAX
 from trizone.cluster.catalog.conflict import Conflict
 from trizone.cluster.catalog.convert import update_from_wire
@@ -38,6 +42,8 @@ PATH: Final = "/trizone/commands/"
 TIMEOUT_S: Final = 10.0
 POLL_S: Final = 0.05
 ATTEMPTS_MAX: Final = 20
+REPORTED_OBJECTS_MAX: Final = 8
+"""For each table, to keep the catalog small. One damaged object is enough to cause a new snapshot."""
 IN_DOUBT: Final = "Auto-admin's leader changed during this command. Check whether it took effect before you repeat it."
 Result = TypeVar("Result")
 
@@ -202,6 +208,35 @@ class AcknowledgeEvents(AdminCommand[int], frozen=True):
 
         await admin.records.change(ACKNOWLEDGED, EVENTS, extended)
         return len(self.events)
+
+
+class ReportDamage(AdminCommand[int], frozen=True):
+    """Has auto-admin check the archive's objects with these keys. Returns to how many tables that applies.
+
+    Only the data of the cluster's own backups and recovery windows counts.
+    """
+
+    keys: tuple[str, ...]
+
+    async def run(self, admin: AdminConnection) -> int:
+        """Store each table's newest names in the catalog, where they outlast a failover."""
+        topology = await admin.topology()
+        root = ROOTS.get(topology.records, OWN)
+        if root is None or not topology.enabled(Feature.RESUMED_BACKUPS):  # until then a backup reads all its objects
+            return 0
+        tables = {*topology.tables, *(each.table.id for each in BACKUPS.all(topology.records).values())}
+        folders = {f"{names.root_prefix(root.name)}data/{table}": table for table in tables}
+        reported: defaultdict[int, list[str]] = defaultdict(list)
+        for folder, _, name in (key.rpartition("/") for key in sorted(self.keys)):
+            if folder in folders and names.OBJECT.fullmatch(name):
+                reported[folders[folder]].append(name)
+        for table, found in reported.items():
+            await admin.records.change(REPORTED_DAMAGE, str(table), partial(_with_reported, found))
+        return len(reported)
+
+
+def _with_reported(found: list[str], known: tuple[str, ...] | None) -> tuple[str, ...]:
+    return tuple(sorted({*found, *(known or ())})[-REPORTED_OBJECTS_MAX:])  # names sort by age
 
 
 class DetachTable(AdminCommand[tuple[str, Journal | None]], frozen=True):
