@@ -170,7 +170,7 @@ class Installer:
                 await self._parts.keys.wait_for(keys.record.keys, KEYS_TIMEOUT_S)
             while self._source_of(hosted, fetch) and not fetch.is_superseded:
                 must_back_off = await self._attempt(hosted, fetch) or fetch.outcome is FetchOutcome.DAMAGED
-                if self._source_of(hosted, fetch):
+                if must_back_off or self._source_of(hosted, fetch):  # the next append may bring the source back
                     await self._pause(hosted, fetch, backoff.next() if must_back_off else POLL_INTERVAL_S)
         finally:
             self._fetches.pop(hosted.partition_id).ended.set()
