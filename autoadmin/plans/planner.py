@@ -50,6 +50,8 @@ from trizone.dynamo.table import Index, Table, Throughput
 
 PARTITION_READ_UNITS = 3_000  # per second: DynamoDB's limit for one partition
 PARTITION_WRITE_UNITS = 1_000
+PARTITIONS_MAX_INTERNAL = 3
+"""At the start, one for each zone to lead. With 100 in the ledger, a transaction took 1.3 times the CPU."""
 PARTITIONS_MIN_PROVISIONED = 3
 STEPS_MAX = 500
 """The most steps in one catalog change, which every process applies without a pause. The next plan has the others."""
@@ -176,10 +178,12 @@ def initial_partitions(topology: Topology, settings: AutoAdminSettings, table: T
     """Return how many partitions a new table gets, or its global index `index` if one is given.
 
     The count follows the throughput, up to the setting `partitions_per_table_max`. But it is never below `minimum`, the
-    count for zero throughput, even if that exceeds the setting.
+    count for zero throughput, even if that exceeds the setting. The ledger and the other internal tables start small.
     """
     if table.internal and settings.leaders == "gathered":
         return 1  # one node would lead them all, so more partitions would add log entries but use no more cores
+    if table.internal:
+        return min(settings.partitions_per_table, PARTITIONS_MAX_INTERNAL)
     is_throttled = policy_of(topology).applies_to(table)
     on_demand = settings.partitions_per_throttled_table if is_throttled else settings.partitions_per_table
     minimum, count = (

@@ -225,7 +225,8 @@ class AutoAdminSettings(Settings, frozen=True, kw_only=True, forbid_unknown_fiel
     """The addresses of the other two members; `listen` may be included. Empty: this is the only member."""
     partitions_per_table: Count = 3
     """How many partitions a new on-demand table or index has. If you set it, it also sets
-    `partitions_per_provisioned_table` and `partitions_per_throttled_table`."""
+    `partitions_per_provisioned_table` and `partitions_per_throttled_table`. Internal tables, such as the ledger of
+    transactions, start with at most three."""
     partitions_per_throttled_table: Annotated[int, Meta(ge=1, le=INITIAL_PARTITIONS_MAX)] = 4
     """The same while throttling is on. Four partitions serve the 4,000 writes and 12,000 reads of a new table."""
     partitions_per_provisioned_table: Annotated[int, Meta(ge=0, le=INITIAL_PARTITIONS_MAX)] = 0

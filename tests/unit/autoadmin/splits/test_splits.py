@@ -287,10 +287,22 @@ def test_partitions_of_a_new_table(table, explicit, count):
     assert initial_partitions(topology, settings, topology.table(1), None) == count
 
 
-@pytest.mark.parametrize(("leaders", "count"), [("gathered", 1), ("spread", 3)])
-def test_partitions_of_a_new_ledger(leaders, count):
-    settings = AutoAdminSettings(cluster_id="c", data="d", leaders=leaders)
-    assert initial_partitions(Plane().topology, settings, ledger_table(0.0), None) == count
+@pytest.mark.parametrize(
+    ("given", "count"),
+    [
+        ({"leaders": "gathered"}, 1),
+        ({}, 3),
+        ({"partitions_per_table": 2}, 2),
+        ({"partitions_per_table": 100}, 3),
+        ({"partitions_per_throttled_table": 100, "partitions_per_provisioned_table": 100}, 3),
+    ],
+)
+def test_partitions_of_a_new_ledger_or_other_internal_table(given, count):
+    settings = AutoAdminSettings(cluster_id="c", data="d", **{"leaders": "spread"} | given)
+    ledger = ledger_table(0.0)
+    for topology in (Plane().topology, Plane(throttling="on").topology):
+        for table in (ledger, msgspec.structs.replace(ledger, internal="triggers")):
+            assert initial_partitions(topology, settings, table, None) == count
 
 
 @pytest.mark.parametrize(
