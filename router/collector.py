@@ -50,7 +50,7 @@ class RouterMetrics(Collector):
             waits.add_metric((outcome,), count)
         yield waits
         yield CounterMetricFamily(
-            "trizone_router_grouped_gets", "Gets whose items were read in a group.", value=router.gets.answered
+            "trizone_router_grouped_gets", "Keys whose items were read in a group.", value=router.gets.answered
         )
         yield _omitted_lines(router)
         yield from _overload(router)

@@ -6,7 +6,7 @@ operation returns: a finished body, one call to a storage node, or a coroutine. 
 goes through the same stages in steps (`trizone/cluster/runtime/steps.py`), between which other requests are served.
 
 One `RequestHandler` carries a request through all stages, since an object per stage would cost as much as the work
-itself. Concurrent plain gets need none (grouped_gets.py).
+itself. Concurrent gets need none (grouped_gets.py).
 """
 
 from __future__ import annotations
@@ -36,7 +36,7 @@ from trizone.cluster.features import Feature
 from trizone.cluster.monitoring import request_feed, usage_feed
 from trizone.cluster.monitoring.audit import UNKNOWN
 from trizone.cluster.requests.call import PartitionSplitError
-from trizone.cluster.requests.executor import REQUEST_TIMEOUT_MAX_S
+from trizone.cluster.requests.executor import REQUEST_TIMEOUT_MAX_S, CallRunner
 from trizone.cluster.runtime.steps import Steps, map_steps, slices
 from trizone.cluster.security.sigv4 import Request, access_key
 from trizone.dynamo.checksum import crc32
@@ -138,18 +138,18 @@ class Gateway:
         self.usage = usage_feed.UsageFeed(self._id_prefix, self.clock)
         self._unsupported = UnsupportedOperations()
         # Ids are unique and cheap to make: this router's 26 random characters, then a number.
-        self._request_ids = map((self._id_prefix + "{}").format, count(FIRST_NUMBER))
+        self.request_ids = map((self._id_prefix + "{}").format, count(FIRST_NUMBER))
         self._tags = count(crc32(self._id_prefix.encode()))  # see `RequestContext.tag`; routers start far apart
         self._tasks: set[asyncio.Task[None]] = set()
 
     def handle(self, received: HttpRequest, respond: Respond) -> None:
         """Answer a request, at once or later. `respond` is called exactly once."""
-        received.request_id = request_id = next(self._request_ids)
+        received.request_id = next(self.request_ids)
         if received.method != b"POST" and self._serve_outside_apis(received, respond):
             return
         handler = RequestHandler(self, received, self.clock.boottime(), respond)
-        if received.waited:  # time in the router's queues counts towards the request's timeout
-            self.executor.clients.shorten(request_id, self.clock.boottime() + self._timeout_s - received.waited)
+        if received.waited:
+            self.set_deadline(received, self.clock.boottime())
         if received.is_abandoned:  # before it had an id
             self.abandon(received)
         try:
@@ -178,23 +178,21 @@ class Gateway:
         """Whether a fault or a feed needs every request to pass through `handle`."""
         return self._faults.active or self.feed.watched or self.usage.watched
 
-    def admit(self, received: HttpRequest, now: float) -> None:
-        """Give its id and deadline to a request that starts in a group (grouped_gets.py)."""
-        received.request_id = next(self._request_ids)
-        if received.waited:
-            self.executor.clients.shorten(received.request_id, now + self._timeout_s - received.waited)
+    def set_deadline(self, received: HttpRequest, started_at: float) -> None:
+        """End a request's calls at its timeout, towards which its time in the router's queues counts."""
+        self.executor.clients.shorten(received.request_id, started_at + self._timeout_s - received.waited)
 
     def resume(
-        self, received: HttpRequest, respond: Respond, caller: Principal | None, started_at: float, result: bytes | None
+        self, received: HttpRequest, respond: Respond, caller: Principal | None, started_at: float, executor: CallRunner
     ) -> None:
-        """Finish an admitted request by itself, within its deadline. `result` is its JSON, if the group has got it."""
+        """Finish a valid request that began in groups, within its deadline. Its calls go to `executor`."""
         clients = self.executor.clients
 
         def respond_and_forget(answer: HttpResponse) -> None:
             clients.pop(received.request_id, None)
             respond(answer)
 
-        clients.shorten(received.request_id, started_at + self._timeout_s - received.waited)
+        self.set_deadline(received, started_at)
         handler = RequestHandler(self, received, started_at, respond_and_forget)
         operation = self.targets[received.headers[b"x-amz-target"]]
         handler.operation, handler.name, handler.protocol = operation, operation.name, operation.api.protocol
@@ -202,10 +200,8 @@ class Gateway:
             account, handler.caller = (caller.access_key, caller) if caller else self._authenticate(received, operation)
             handler.body = handler.protocol.decode(received, operation.shape)
             handler.context = self._context_of(received, operation, account, handler.caller)
-            if result is None:
-                self._start(received, operation, handler)
-            else:
-                handler.succeed(result)
+            handler.context.executor = executor
+            self._start(received, operation, handler)
         except ApiError as error:
             handler.fail(error)
         except Exception:
@@ -243,7 +239,7 @@ class Gateway:
             # The operations that this one runs in turn name it as their cause in the audit log.
             handler.context.invoke = partial(self.invoke, cause=received)
         if (self.feed.watched or self.usage.watched) and operation.spec.members is not None:
-            handler.context.executor = CallTap(self.executor)  # observes the calls, for the feeds
+            handler.context.executor = CallTap(handler.context.executor)  # observes the calls, for the feeds
         if self._faults.active:
             handler.plan = self._faults.wrap(operation, handler, may_be_retry(received.headers))
         else:
@@ -274,7 +270,7 @@ class Gateway:
         assert caller is not None or self.guard is None
         operation = self._by_name[name]
         operation.shape.validate(body)
-        received = HttpRequest(b"POST", b"/", {}, b"", request_id=next(self._request_ids))
+        received = HttpRequest(b"POST", b"/", {}, b"", request_id=next(self.request_ids))
         handler = InternalRequestHandler(self, received, self.clock.boottime(), lambda _: None)
         handler.operation, handler.name = operation, operation.name
         handler.plan, handler.body = operation.spec.plan, body
@@ -303,7 +299,7 @@ class Gateway:
     def refuse(self, received: HttpRequest, respond: Respond, error: ApiError) -> None:
         """Answer a request that this region does not serve with the error, in the protocol of its API."""
         protocols = (api.protocol for api in self._apis if api.protocol.resolve(received) is not None)
-        respond(next(protocols, FALLBACK_PROTOCOL).encode_error(error, next(self._request_ids), self.arns))
+        respond(next(protocols, FALLBACK_PROTOCOL).encode_error(error, next(self.request_ids), self.arns))
 
     def abandon(self, received: HttpRequest) -> None:
         """Give up the reads and writes of items for an unanswered request whose client has gone.

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping
 from typing import TYPE_CHECKING, Final
 
 from trizone.api.table_names import table_name
@@ -52,18 +52,15 @@ class RequestMetrics:
             of_table[2] += 1
             of_table[3] += error in _THROTTLES
 
-    def succeeded(self, operation: str, table: str, durations: Sequence[float]) -> None:
-        """Count several answers with status 200, which took these seconds."""
-        first, *others = durations
-        self.answered(operation, table, 200, "", first)
-        if others:
-            self._answers[operation, 200, ""] += len(others)
-            add = self._latencies[operation].add
-            for seconds in others:
-                add(seconds)
+    def succeeded(self, operation: str, table: str, seconds: float, count: int) -> None:
+        """Count several answers with status 200, each of which took these seconds."""
+        self.answered(operation, table, 200, "", seconds)
+        if others := count - 1:
+            self._answers[operation, 200, ""] += others
+            self._latencies[operation].add_repeated(seconds, others)
             of_table = self._named.get((table, operation)) or self._of_table(table, operation)
-            of_table[0] += len(others)
-            of_table[1] += sum(others)
+            of_table[0] += others
+            of_table[1] += seconds * others
 
     def _of_table(self, table: str, operation: str) -> list[float]:
         """A table's counters. They are created, up to the limit, once a response proves that the table exists."""

@@ -103,6 +103,7 @@ from trizone.storagenode.replicas.thrifty import ThriftySending
 from trizone.storagenode.seams import Seams
 from trizone.storagenode.serving.dispatch import Dispatcher
 from trizone.storagenode.serving.eventual_reads import EventualReads
+from trizone.storagenode.serving.grouped_reads import GroupedReads
 from trizone.storagenode.serving.growth_gate import GrowthGate
 from trizone.storagenode.serving.reads import ReadHandler
 from trizone.storagenode.serving.stream_waits import StreamWaits
@@ -542,22 +543,16 @@ class StorageNode:
             return 1 if parts.level.slows(NodeJob.SEARCHES) else self._seams.search_threads
 
         self.searches = VectorSearches(clock, tasks, executor, threads, settings.vector_cache_bytes)
-        reads = ReadHandler(
-            self.load,
-            self.feeds.regions,
-            self.feeds.indexes,
-            archive,
-            self.stream_waits,
-            self.searches,
-            EventualReads(parts),
-        )
+        eventual, feeds, load = EventualReads(parts), self.feeds, self.load
+        reads = ReadHandler(load, feeds.regions, feeds.indexes, archive, self.stream_waits, self.searches, eventual)
         gate, rewinding = GrowthGate(self.blame, self.feeds.indexes), self.upkeep.rewinding
         writes = WriteHandler(
             clock, tasks, parts.reader, pressure, gate, replicas.get, lambda: self.log.pending_bytes, rewinding
         )
         lazy, expects = self.registry if self._seams.lazy_partitions else None, self.splits.participants.expects
         stale_items = self.upkeep.stale_items
-        dispatcher = Dispatcher(replicas.get, expects, reads, writes, stale_items, space, clock, self.load, lazy)
+        groups = GroupedReads(parts, replicas.get if lazy is None else lazy.find_or_open, eventual, stale_items)
+        dispatcher = Dispatcher(replicas.get, expects, reads, groups, writes, stale_items, space, clock, load, lazy)
         self._endpoints: Endpoints = Endpoints(
             parts,
             self.reports,

@@ -5,6 +5,7 @@ from __future__ import annotations
 import base64
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
+from functools import partial
 from itertools import count, cycle
 from random import Random
 from typing import Any, Final, TypeAlias
@@ -59,6 +60,20 @@ class Requests:
 
     def eventual_get(self) -> bytes:
         return self._request("GetItem", TableName="plain", Key=self._existing_key())
+
+    def projected_get(self) -> bytes:
+        return self._request(
+            "GetItem",
+            TableName="plain",
+            Key=self._existing_key(),
+            ProjectionExpression="author, #data",
+            ExpressionAttributeNames={"#data": "data"},
+            ReturnConsumedCapacity="TOTAL",
+        )
+
+    def batch_get(self, keys: int) -> bytes:
+        wanted = {"Keys": [self._existing_key() for _ in range(keys)]}
+        return self._request("BatchGetItem", RequestItems={"plain": wanted})
 
     def get_missing(self) -> bytes:
         key = _key(f"missing-{next(self._numbers)}")
@@ -190,5 +205,10 @@ WORKLOADS: Final = {
     "signed-put": Workload(Requests.put, waves=5, setup=SIGNED),
     "wide-get": Workload(Requests.eventual_get, pause_s=0.01, setup=WIDE),
     "wide-put": Workload(Requests.put, setup=WIDE),
+    "signed-projected-get": Workload(Requests.projected_get, waves=5, pause_s=0.01, setup=SIGNED),
+    "signed-batch-get-1": Workload(partial(Requests.batch_get, keys=1), waves=5, pause_s=0.01, setup=SIGNED),
+    "wide-projected-get": Workload(Requests.projected_get, waves=5, setup=WIDE),
+    "wide-batch-get-20": Workload(partial(Requests.batch_get, keys=20), waves=2, pause_s=0.05, setup=WIDE),
+    "wide-batch-get-100": Workload(partial(Requests.batch_get, keys=100), 8, waves=2, pause_s=0.05, setup=WIDE),
 }
 """They run in this order on a cluster for each setup. Add new ones at the end, where they change no other counts."""

@@ -128,6 +128,16 @@ class Guard:
                 missing = ", ".join(f"{each.action} on {each.resource!r}" for each in unallowed[:UNALLOWED_NAMED])
                 _log.warning("served %s for %s, although no policy allows %s", operation.name, account.name, missing)
 
+    def is_authentic(self, received: HttpRequest, operation: Operation) -> bool:
+        """Return whether the request has a valid signature. Nothing is counted or logged."""
+        signed = received.body if received.sent is None else received.sent
+        request = Request(received.method, received.target, received.headers, signed)
+        try:
+            self._verifier_of(operation.api.signing_name).verify(request, self._wall())
+        except ApiError:
+            return False
+        return True
+
     def permitted(self, received: HttpRequest, operation: Operation, body: dict[str, Any]) -> Principal | None:
         """Return the sender of a valid read, if `authenticate` and `authorize` would pass it at once and unwarned.
 

@@ -23,6 +23,7 @@ from trizone.cluster.security.sigv4 import SERVICE
 from trizone.dynamo.errors import ApiError
 from trizone.router.core.access_request import AccessRequest, Permissions
 from trizone.router.core.context import RequestContext
+from trizone.router.core.forms import Form
 from trizone.router.core.plan import Plan, Work
 from trizone.router.core.request_weight import Weight
 
@@ -55,7 +56,7 @@ class OperationSpec(msgspec.Struct, frozen=True):
 
     DynamoDB limits the rate of its control `plane`. `members` lists the items that a request reads or writes, and
     `group` says how several of them fail: one by one in a batch, or together. `actions` are the IAM actions that stand
-    in for an operation which is not an action itself.
+    in for an operation which is not an action itself. With a `form`, the keys of its requests can travel in groups.
     """
 
     plan: Planner
@@ -65,6 +66,7 @@ class OperationSpec(msgspec.Struct, frozen=True):
     group: Literal["", "batch", "transaction"] = ""
     actions: tuple[str, ...] = ()
     weight: Weight = Weight()
+    form: type[Form] | None = None
 
 
 class ApiProtocol(Protocol):

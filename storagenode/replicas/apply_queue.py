@@ -14,10 +14,9 @@ from enum import Enum, auto
 from itertools import accumulate
 from operator import attrgetter
 
-from trizone.cluster.wire import storage_pb2
 from trizone.replication.messages import Entry
 from trizone.storagenode.core.store_errors import DAMAGE, StoreFull
-from trizone.storagenode.replicas.waiting_rows import WaitingRows, is_confined
+from trizone.storagenode.replicas.waiting_rows import Read, WaitingRows, is_confined
 from trizone.storagenode.state.commands.blocks import is_block
 from trizone.storagenode.storage.store import Store, WriteBatch
 
@@ -112,7 +111,7 @@ class ApplyQueue:
         """The position up to which a read sees the log after `flush_for`."""
         return self.entries[-1].position if self.entries and not self.paused else self._store.applied().position
 
-    def flush_for(self, request: storage_pb2.Request | None) -> bool:
+    def flush_for(self, request: Read | None) -> bool:
         """Apply the entries before a read; None stands for one of the whole store. Return True if it needs none."""
         if request is not None and self._store.is_known_large and not self.paused:
             rows = self._rows = self._rows or WaitingRows()

@@ -21,7 +21,7 @@ from weakref import WeakSet, proxy
 
 from trizone.cluster.key_range import ALL_KEYS, KeyRange
 from trizone.cluster.runtime.executor import BlockingExecutor
-from trizone.cluster.wire import common_pb2, storage_pb2
+from trizone.cluster.wire import common_pb2
 from trizone.dynamo.codec import CorruptItem
 from trizone.dynamo.regions import is_global
 from trizone.dynamo.table import Table
@@ -54,6 +54,7 @@ from trizone.storagenode.replicas.replacing.state import StoreState
 from trizone.storagenode.replicas.split_progress import SplitProgress
 from trizone.storagenode.replicas.states import FORBIDDEN_BY, ReplicaState, StorePurpose, core_states, health_states
 from trizone.storagenode.replicas.use import ReplicaUse
+from trizone.storagenode.replicas.waiting_rows import Read
 from trizone.storagenode.state.changes.readers import ARCHIVE_READER
 from trizone.storagenode.state.commands.encrypted import is_encrypted, may_show_items
 from trizone.storagenode.state.lineage import is_seal
@@ -177,7 +178,7 @@ class HostedReplica:
             return refusal
         return self.refusal(Refusal.NOT_READY if self.replica.role == "leader" else Refusal.NOT_LEADER)
 
-    def may_read(self, request: storage_pb2.Request | None = None) -> bool:
+    def may_read(self, request: Read | None = None) -> bool:
         """Apply the committed entries that a strong read needs, by default all, and return whether it may be served.
 
         It may if no other replica can lead and the store has every answered write that can affect the read.

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from bisect import bisect_left, insort
 from collections.abc import Iterable, Sequence
-from typing import Final
+from typing import Final, TypeAlias
 
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.keys import HASH_SIZE, prefix_end
@@ -16,6 +16,9 @@ from trizone.replication.messages import NORMAL, Entry
 from trizone.storagenode.state.commands import codec, indexes, writes
 from trizone.storagenode.state.commands.encrypted import ENCRYPTED, decrypt_payload
 from trizone.storagenode.storage.encrypted_rows import ReplicaKeys
+
+Read: TypeAlias = storage_pb2.Request | list[bytes]
+"""A request, or the row keys of several gets."""
 
 _CONFINED: Final = frozenset(
     bytes((version, command))
@@ -48,13 +51,13 @@ class WaitingRows:
                 insort(self._keys, key)
             self._count += 1
 
-    def affect(self, request: storage_pb2.Request) -> bool:
+    def affect(self, request: Read) -> bool:
         """Return False if the read has the same answer before and after the entries are applied."""
+        if isinstance(request, list):
+            return any(map(self._has_key, request))
         match request.WhichOneof("operation"):
             case "get":
                 return self._has_key(request.get.key)
-            case "gets":
-                return any(map(self._has_key, request.gets.keys))
             case "query" if not (request.query.scan or request.query.HasField("search")):
                 return self._has_key_in(*_item_range(request.query))
         return True

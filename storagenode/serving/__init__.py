@@ -1,8 +1,8 @@
 """Serves the requests of routers, replicators and other nodes from this node's replicas.
 
 Start with `dispatch.py`. It takes each request from a stream (`storagenode/connections/router_connection.py`), checks
-it (`refusals.py`), and passes it to `reads.py` or `writes.py`. Work that cannot finish at once waits in the stream's
-backlog (`storagenode/connections/backlog.py`).
+it (`refusals.py`), and passes it to `reads.py` or `writes.py`, or a group of gets to `grouped_reads.py`. Work that
+cannot finish at once waits in the stream's backlog (`storagenode/connections/backlog.py`).
 
 This layer lies above `connections/`, `state/` and `replicas/`: it joins them, and none of them imports it.
 

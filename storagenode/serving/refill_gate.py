@@ -42,7 +42,7 @@ def admitted_part(guard: StaleItemGuard, hosted: HostedReplica, responder: Respo
 def _builds_on_items(request: storage_pb2.Request) -> bool:
     """Return whether the outcome of a client's request depends on the current items. It is no group of writes."""
     match operation := getattr(request, request.WhichOneof("operation")):
-        case storage_pb2.Get() | storage_pb2.Gets():
+        case storage_pb2.Get():
             return operation.consistent
         case storage_pb2.Query():
             return operation.consistent and not operation.unmetered

@@ -50,12 +50,19 @@ def handle_error(hosted: HostedReplica, error: Exception, responder: Responder) 
 
     Any other error fails this request alone, since its retry would only meet the same bug elsewhere.
     """
+    note_error(hosted, _work_of(responder.request), error)
     if isinstance(error, DAMAGE):
-        hosted.found_damage(error)
         refuse_damaged(hosted, responder)
     else:
-        hosted.contain(_work_of(responder.request), error)
         _fail(responder, unforeseen(hosted.partition_id))
+
+
+def note_error(hosted: HostedReplica, work: ReplicaWork, error: Exception) -> None:
+    """Start a repair if the error shows damage, and otherwise record it as unforeseen."""
+    if isinstance(error, DAMAGE):
+        hosted.found_damage(error)
+    else:
+        hosted.contain(work, error)
 
 
 def _work_of(request: storage_pb2.Request) -> ReplicaWork:

@@ -13,6 +13,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import closing
+from functools import lru_cache
 
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo import codec
@@ -22,6 +23,7 @@ from trizone.dynamo.expressions.lazy_item import view_of
 from trizone.dynamo.expressions.projection import projector
 from trizone.dynamo.indexes import charged_size
 from trizone.dynamo.table import Table, decode_table, encode_table
+from trizone.dynamo.values import ItemView
 from trizone.replication.messages import Entry
 from trizone.storagenode.state.applying import WriteBatchBuilder, last_delete
 from trizone.storagenode.state.blocks import BlockWrites
@@ -281,12 +283,14 @@ class PartitionMachine:
         rows = self.eventual_rows() if self._stale.active and not request.consistent else self._store
         return _read(request, rows.get(request.key), self.schema if counts_vectors else None)
 
-    def get_each(self, keys: list[bytes], bytes_max: int, *, consistent: bool) -> tuple[list[int], list[bytes]]:
-        """Return the sizes and the JSON of the first items, until that reaches `bytes_max`. Raises CorruptItem.
+    def get_each(
+        self, keys: list[bytes], bytes_max: int, projection: bytes = b"", *, consistent: bool
+    ) -> tuple[list[int], list[bytes]]:
+        """Return the sizes and the projected JSON of the first items, until `bytes_max` are read. Raises CorruptItem.
 
         A missing item has the size 0 and no bytes.
         """
-        get = (self._store if consistent else self.eventual_rows()).get
+        get = (self.eventual_rows() if self._stale.active and not consistent else self._store).get
         sizes, items, room = [], [], bytes_max
         for key in keys:
             size, item = (0, b"") if (stored := get(key)) is None else codec.opened(key, stored)
@@ -295,6 +299,9 @@ class PartitionMachine:
             room -= len(item)
             if room <= 0:
                 break
+        if projection:
+            project = _projector_of(projection)
+            items = [item and project(view_of(item, size)) for size, item in zip(sizes, items, strict=True)]
         return sizes, items
 
     @property
@@ -330,12 +337,17 @@ class PartitionMachine:
         return storage_pb2.StatisticsReply(items=applied.items, size=applied.size, local_indexes=indexes)
 
 
+@lru_cache(maxsize=1024)
+def _projector_of(encoded: bytes) -> Callable[[ItemView], bytes]:
+    return projector(tree.decode_projection(encoded))
+
+
 def _read(get: storage_pb2.Get, stored: bytes | None, schema: Table | None) -> storage_pb2.ItemReply:
     """Return the reply for a stored row. With a `schema`, its indexed vectors count by their dimensions."""
     if stored is None:
         return storage_pb2.ItemReply()
     size, whole = codec.opened(get.key, stored)
-    body = projector(tree.decode_projection(get.projection))(view_of(whole, size)) if get.projection else whole
+    body = _projector_of(get.projection)(view_of(whole, size)) if get.projection else whole
     reply = storage_pb2.ItemReply(item=body, size=size)
     if schema is not None and schema.vector_indexes:
         reply.charged_size = charged_size(schema, view_of(whole, size), size)

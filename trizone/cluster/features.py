@@ -191,6 +191,9 @@ class Feature(IntEnum):
     BACKUP_QUOTA = 52
     """Backups have a share of the catalog of their own, so the whole may exceed an older process's largest message."""
 
+    GETS_BY_NODE = 53
+    """A `Gets` request has keys of several partitions, and a projection."""
+
 
 SUPPORTED_LEVEL = int(max(Feature))
 """The highest level that this version can read."""

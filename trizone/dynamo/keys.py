@@ -185,16 +185,16 @@ def validate_key(table: Table, key: ItemView, *, in_item: bool = False) -> None:
 
     `in_item` allows other attributes beside them. Raises a ValidationException with DynamoDB's text.
     """
-    names = table.keys.attributes
+    names = table.keys.hash + table.keys.range
     if len(key) != len(names) and not in_item:
         raise wrong_key()
     types = table.attribute_types
     for name in names:
         value = key.get(name)
         content = value.get(types[name]) if value else None
-        if content is None:
-            raise wrong_key()
         if not content or len(content) > _LENGTH_SAFE:
+            if content is None:
+                raise wrong_key()
             _check_content(table, name, content)
 
 

@@ -7,16 +7,19 @@ how UnprocessedKeys returns it.
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Sequence
 from dataclasses import dataclass, field
+from itertools import repeat
 from typing import Any
 
 import orjson
 
 from trizone.api.members import batch_items
-from trizone.cluster.cost import FREE, Cost, item_cost, read_size
+from trizone.cluster.cost import Cost, read_size
 from trizone.cluster.failures import error_of
 from trizone.cluster.runtime.steps import Steps, map_steps
 from trizone.cluster.wire import storage_pb2
+from trizone.dynamo.capacity import read_units
 from trizone.dynamo.errors import ApiError, in_current_wording, validation
 from trizone.dynamo.expressions.compile import Compiled
 from trizone.dynamo.expressions.key_rules import check_key_paths
@@ -28,6 +31,7 @@ from trizone.router.access.permissions import on_batch_get
 from trizone.router.core.api import OperationSpec
 from trizone.router.core.consumed import consumed, is_brief
 from trizone.router.core.context import RequestContext
+from trizone.router.core.forms import FoundItem, KeySource, WantedRow
 from trizone.router.core.plan import Call, Plan, Work
 from trizone.router.core.replies import retryable
 from trizone.router.core.request_weight import FIRST_TABLE, MEMBER_WEIGHT, Weight
@@ -62,7 +66,7 @@ class _Wanted:
 
     @property
     def cost(self) -> Cost:
-        return sum((item_cost(size, consistent=self.consistent) for size in self.sizes), FREE)
+        return Cost(sum(map(read_units, self.sizes, repeat(self.consistent)), 0.0))
 
 
 def plan(body: dict[str, Any], context: RequestContext) -> Plan:
@@ -215,7 +219,48 @@ def _body(body: dict[str, Any], tables: dict[str, Table], wanted: dict[str, _Wan
     return b"".join((*pieces, b',"UnprocessedKeys":', orjson.dumps(unprocessed), capacity, b"}"))
 
 
+class _BatchForm:
+    """A request without its keys: the `Form` of this operation."""
+
+    def __init__(self, body: dict[str, Any], context: RequestContext) -> None:
+        plan(body, context)
+        self._body = _without_keys(body)
+        self._compiled = {name: compile_request("GetItem", request) for name, request in body["RequestItems"].items()}
+        self._tables = {name: context.catalog.table(name) for name in self._compiled}
+        self.sources: Sequence[KeySource] = [
+            KeySource(self._tables[name], request.get("ConsistentRead", False), self._compiled[name].encoded_projection)
+            for name, request in body["RequestItems"].items()
+        ]
+
+    @staticmethod
+    def text_of(body: dict[str, Any]) -> bytes:
+        return orjson.dumps(_without_keys(body))
+
+    def rows_of(self, body: dict[str, Any]) -> Sequence[WantedRow]:
+        rows: list[WantedRow] = []
+        for source, request in zip(self.sources, body["RequestItems"].values(), strict=True):
+            if not 0 < len(request["Keys"]) <= KEYS_MAX - len(rows):
+                return ()
+            rows += zip(repeat(source), map(source.row_of, request["Keys"]))
+        return rows if len(set(rows)) == len(rows) else ()  # whether two are duplicates depends on their spelling
+
+    def response(self, rows: Sequence[WantedRow], items: Sequence[FoundItem]) -> bytes:
+        requests = self._body["RequestItems"]
+        wanted = {name: _Wanted(requests[name], [], compiled) for name, compiled in self._compiled.items()}
+        parts, room = dict(zip(self.sources, wanted.values(), strict=True)), ANSWER_BYTES_MAX
+        for (source, _), (item, size) in zip(rows, items, strict=True):
+            part = parts[source]
+            part.sizes.append(size)
+            room -= size
+            if item:
+                part.items.append(item)
+        return _body(self._body, self._tables, wanted) if room > 0 else b""
+
+
+def _without_keys(body: dict[str, Any]) -> dict[str, Any]:
+    return {**body, "RequestItems": {name: {**request, "Keys": None} for name, request in body["RequestItems"].items()}}
+
+
 # The router's queue estimates the number of keys by counting `}}`, which ends each, in the undecoded body.
-SPEC = OperationSpec(
-    plan, on_batch_get, "data", batch_items, "batch", weight=Weight(FIRST_TABLE, b"}}", per_member=MEMBER_WEIGHT // 4)
-)
+_WEIGHT = Weight(FIRST_TABLE, b"}}", per_member=MEMBER_WEIGHT // 4)
+SPEC = OperationSpec(plan, on_batch_get, "data", batch_items, "batch", weight=_WEIGHT, form=_BatchForm)

@@ -2,7 +2,10 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import Any
+
+import orjson
 
 from trizone.api.members import one_item
 from trizone.cluster.cost import item_cost, read_size
@@ -18,6 +21,7 @@ from trizone.router.access.permissions import on_item
 from trizone.router.core.api import OperationSpec
 from trizone.router.core.consumed import body_of, consumed_member, is_brief
 from trizone.router.core.context import RequestContext
+from trizone.router.core.forms import FoundItem, KeySource, WantedRow
 from trizone.router.core.plan import Call, Plan, Single
 from trizone.router.core.request_weight import FEW_CALLS
 from trizone.router.items.tables import with_table
@@ -56,11 +60,42 @@ def _body(reply: storage_pb2.Reply, body: dict[str, Any], table: Table) -> bytes
     item = reply.item.item
     if "ReturnConsumedCapacity" not in body:
         return b'{"Item":%b}' % item if item else b"{}"
-    cost = item_cost(read_size(reply.item), consistent=body.get("ConsistentRead", False))
+    return _with_capacity(item, read_size(reply.item), body, table)
+
+
+def _with_capacity(item: bytes, size: int, body: dict[str, Any], table: Table) -> bytes:
+    """Return the response to a request with ReturnConsumedCapacity. `size` is that of the whole item."""
+    cost = item_cost(size, consistent=body.get("ConsistentRead", False))
     return body_of(
         b',"Item":' + item if item else b"",
         consumed_member(table, cost, body["ReturnConsumedCapacity"]),
     )
 
 
-SPEC = OperationSpec(plan, on_item, "data", one_item, weight=FEW_CALLS)
+class _GetItemForm:
+    """A request without its key: the `Form` of this operation."""
+
+    def __init__(self, body: dict[str, Any], context: RequestContext) -> None:
+        planned = plan(body, context)
+        assert isinstance(planned, Single)
+        table, get = planned.call.table, planned.call.operation
+        assert isinstance(get, storage_pb2.Get)
+        self._source = KeySource(table, get.consistent, get.projection)
+        self._body = {**body, "Key": None}
+        self.sources: Sequence[KeySource] = (self._source,)
+
+    @staticmethod
+    def text_of(body: dict[str, Any]) -> bytes:
+        return orjson.dumps({**body, "Key": None})
+
+    def rows_of(self, body: dict[str, Any]) -> Sequence[WantedRow]:
+        return ((self._source, self._source.row_of(body["Key"])),)
+
+    def response(self, _rows: Sequence[WantedRow], items: Sequence[FoundItem]) -> bytes:
+        ((item, size),) = items
+        if "ReturnConsumedCapacity" not in self._body:
+            return b'{"Item":%b}' % item if item else b"{}"
+        return _with_capacity(item, size, self._body, self._source.table)
+
+
+SPEC = OperationSpec(plan, on_item, "data", one_item, weight=FEW_CALLS, form=_GetItemForm)

@@ -21,7 +21,7 @@ SECRET = "secret"
 
 
 def _user(name, **statement):
-    allowed = {"Effect": "Allow", "Action": "dynamodb:GetItem", "Resource": "*", **statement}
+    allowed = {"Effect": "Allow", "Action": "dynamodb:*GetItem", "Resource": "*", **statement}
     return User(name, 0.0, policies={"own": orjson.dumps({"Version": "2012-10-17", "Statement": [allowed]}).decode()})
 
 
@@ -30,6 +30,15 @@ USERS = [
     User("nobody", 0.0),
     _user("reader"),
     _user("of-texts", Resource="arn:aws:dynamodb:*:*:table/texts"),
+    _user("of-single-items", Action="dynamodb:GetItem"),
+    _user(
+        "of-keys",
+        Condition={
+            "ForAllValues:StringEquals": {"dynamodb:Attributes": ["p", "s"]},
+            "StringEquals": {"dynamodb:Select": "SPECIFIC_ATTRIBUTES"},
+        },
+    ),
+    _user("uncounted", Condition={"StringEqualsIfExists": {"dynamodb:ReturnConsumedCapacity": "NONE"}}),
     _user("of-a", Condition={"ForAllValues:StringEquals": {"dynamodb:LeadingKeys": ["a"]}}),
 ]
 
@@ -83,6 +92,7 @@ def run(story, *, auth="off", partitions=2, **admin_settings):
             executor = shop.router.executor
             assert (executor.outstanding, dict(executor.clients), dict(executor.trails)) == (0, {}, {})
             assert not any(executor._routes.further_gets.values())
+            assert shop.router.gets.under_way == 0
         finally:
             await controller.close()
             await cluster.close()

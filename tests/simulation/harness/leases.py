@@ -10,6 +10,7 @@ from unittest.mock import patch
 from tests.simulation.harness.cluster import SimulatedCluster
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.serving.dispatch import Dispatcher
+from trizone.storagenode.serving.grouped_reads import GroupedReads
 
 WRONG_MAX = 3
 
@@ -31,7 +32,14 @@ class Leases:
                 self._check(hosted.partition_id)
             return handle(dispatcher, hosted, *arguments)
 
-        with patch.object(Dispatcher, "handle", handled):
+        may_read_latest = GroupedReads._may_read_latest
+
+        def read_in_group(reads: GroupedReads, hosted: HostedReplica, keys: list[bytes]) -> bool:
+            if hosted.replica.role == "leader" and len(self.wrong) < WRONG_MAX:
+                self._check(hosted.partition_id)
+            return may_read_latest(reads, hosted, keys)
+
+        with patch.object(Dispatcher, "handle", handled), patch.object(GroupedReads, "_may_read_latest", read_in_group):
             yield
 
     def _check(self, partition: int) -> None:

@@ -58,9 +58,9 @@ def run_zones(seed: int, plan: SickPlan | None = None) -> Outcome:
     full_share = random.choice((0.0, 0.2))
     submit_gets = Executor.submit_gets
 
-    def count_group(executor, call, done):
+    def count_group(*arguments):
         counts[GROUPS] += 1
-        submit_gets(executor, call, done)
+        submit_gets(*arguments)
 
     with (
         patch.object(Executor, "submit_gets", count_group),

@@ -226,9 +226,9 @@ class Topology:
         ranges = self._ranges.get(table)
         if ranges is None:
             raise LookupError(f"table {table} has no partitions in catalog version {self.version}")
-        index = bisect_right(ranges.lows, key) - 1
-        if index >= 0 and key < ranges.partitions[index].high:
-            return ranges.partitions[index]
+        after = bisect_right(ranges.lows, key)
+        if after and key < (partition := ranges.partitions[after - 1]).high:
+            return partition
         raise LookupError(f"no partition of table {table} holds {key.hex()} in catalog version {self.version}")
 
     def partition_before(self, table: int, end: bytes) -> Partition:

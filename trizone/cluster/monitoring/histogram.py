@@ -28,6 +28,11 @@ class Histogram:
         self.buckets[bisect_left(self._bounds, value)] += 1
         self.sum += value
 
+    def add_repeated(self, value: float, times: int) -> None:
+        """Record a value several times."""
+        self.buckets[bisect_left(self._bounds, value)] += times
+        self.sum += value * times
+
     @property
     def count(self) -> int:
         """The number of recorded values."""

@@ -111,6 +111,17 @@ class CallTrails(OrderedDict[str, CallTrail]):
         if is_outage:
             self._note_outage(request, now)
 
+    def inherit(self, request_id: str, group: CallTrail, partition: int) -> None:
+        """Add a group's attempt to the trail of a request that had keys of this partition in it."""
+        trail = self.setdefault(request_id, CallTrail(group.noted_at))
+        for step, attempts in group.steps.items():
+            if len(trail.steps) < STEPS_MAX:
+                trail.steps[step._replace(partition=partition)] = attempts
+            else:
+                trail.omitted += 1
+        if group.call_s >= trail.call_s:
+            trail.call_s, trail.waiting_s, trail.working_s = group.call_s, group.waiting_s, group.working_s
+
     def drop_old(self, now: float) -> None:
         """Drop the trails that nobody has taken."""
         while self and next(iter(self.values())).noted_at < now - TRAIL_S:

@@ -11,7 +11,7 @@ from tests.support.samples.partition import INDEXED, Leader, item, key
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.keys import HASH_SIZE, next_key, prefix_end
 from trizone.replication.messages import FIRST_OF_EPOCH, NORMAL, Entry
-from trizone.storagenode.replicas.waiting_rows import WaitingRows, is_confined
+from trizone.storagenode.replicas.waiting_rows import Read, WaitingRows, is_confined
 from trizone.storagenode.state.commands import codec, indexes, writes
 from trizone.storagenode.state.query import PartitionPage
 from trizone.storagenode.storage.encrypted_rows import ReplicaKeys
@@ -30,9 +30,9 @@ def get(pk: str, sk: int) -> Request:
     return Request(get=storage_pb2.Get(key=key(pk, sk)))
 
 
-def all_reads() -> list[Request]:
+def all_reads() -> list[Read]:
     reads = [get(*place) for place in PLACES] + [Request(query=Query())]
-    reads += [Request(gets=storage_pb2.Gets(keys=[key(*one), key(*other)])) for one, other in product(PLACES, PLACES)]
+    reads += [[key(*one), key(*other)] for one, other in product(PLACES, PLACES)]
     for pk in "abc":
         hash_ = key(pk, 1)[:HASH_SIZE]
         reads += [Request(query=Query(start=key(pk, low), end=key(pk, high))) for low, high in ((1, 2), (1, 3), (2, 3))]
@@ -43,12 +43,14 @@ def all_reads() -> list[Request]:
     return reads
 
 
-def answer(leader: Leader, read: Request) -> object:
+def answer(leader: Leader, read: Read) -> object:
+    if isinstance(read, list):
+        return leader.partition.get_each(read, 1 << 20, consistent=True)
     if read.HasField("query"):
         page = PartitionPage()
         assert leader.partition.query_slice(read.query, page)
         return page.rows
-    return leader.partition.get_each(read.gets.keys[:] or [read.get.key], 1 << 20, consistent=True)
+    return leader.partition.get(read.get)
 
 
 @pytest.mark.parametrize("deletes", [False, True])

@@ -1,0 +1,131 @@
+"""Answers a `Gets` request: the keys of many clients for several partitions of one table.
+
+A *run* has the keys for one partition. The node answers the first keys of each run, and *declines* the others without a
+reason: the router sends those alone, so that `dispatch.py` and `reads.py` word every refusal and error.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from functools import partial
+from itertools import accumulate, pairwise, repeat
+from typing import Final, TypeAlias
+
+from trizone.cluster.wire import storage_pb2
+from trizone.dynamo.capacity import read_units
+from trizone.storagenode.connections.router_connection import Responder
+from trizone.storagenode.replicas.hosted import HostedReplica
+from trizone.storagenode.replicas.incidents import ReplicaWork
+from trizone.storagenode.replicas.node_parts import NodeParts
+from trizone.storagenode.serving.eventual_reads import EventualReads
+from trizone.storagenode.serving.refusals import note_error
+from trizone.storagenode.storage import layout
+from trizone.storagenode.storage.paging.fetcher import FetchPurpose, PageFetches
+from trizone.storagenode.storage.paging.probe import RowProbe
+from trizone.storagenode.upkeep.stale_items import ItemAccess, StaleItemGuard
+
+GROUP_REPLY_BYTES: Final = 256 << 10
+"""The reply ends with the item by which the whole items reach this size, whatever the projection leaves of them."""
+
+Run: TypeAlias = tuple[int, int, list[bytes]]
+"""A partition, its epoch as the router knows it or 0, and row keys."""
+
+
+def runs_of(request: storage_pb2.Request) -> list[Run]:
+    """Return the runs of a `Gets` request. That of an older router has one, which it does not list."""
+    gets = request.gets
+    keys, partitions = gets.keys[:], gets.partitions[:]
+    if not partitions:
+        return [(request.partition, request.epoch, keys)]
+    by_run = [keys[start:end] for start, end in pairwise(accumulate(gets.counts[:], initial=0))]
+    return list(zip(partitions, gets.epochs[:], by_run, strict=True))
+
+
+class GroupedReads:
+    """Serves the groups of gets for all replicas of a node. `find(partition)` returns the node's replica."""
+
+    def __init__(
+        self,
+        parts: NodeParts,
+        find: Callable[[int], HostedReplica | None],
+        eventual: EventualReads,
+        stale_items: StaleItemGuard,
+    ) -> None:
+        self._find = find
+        self._eventual = eventual
+        self._stale_items = stale_items
+        self._space = parts.space
+        self._level = parts.level
+
+    def fetch_pages(self, runs: list[Run], responder: Responder, *, at_once: bool) -> PageFetches | None:
+        """Begin to fetch the missing pages of all keys, and return None if there are none.
+
+        Unless `at_once`, the search for them does not begin in this call.
+        """
+        fetches = []
+        for partition, _, keys in runs:
+            if (hosted := self._find(partition)) is not None and hosted.store.pages.checks_due:
+                forecast = partial(_expect, hosted, keys, responder.request.gets.consistent)
+                wake = responder.connection.backlog.wake
+                if fetch := hosted.pages.check(hosted.store, forecast, FetchPurpose.REQUEST, wake, at_once=at_once):
+                    fetches.append(fetch)
+        return PageFetches(fetches) if fetches else None
+
+    def answer(self, runs: list[Run], responder: Responder) -> bool:
+        """Reply with the first items of each run, as many as fit and are not throttled. Returns True: it is done."""
+        request = responder.request
+        consistent, projection = request.gets.consistent, request.gets.projection
+        schema = request.table, request.schema_version
+        room = GROUP_REPLY_BYTES
+        items: list[bytes] = []
+        sizes: list[int] = []
+        counts: list[int] = []
+        for partition, epoch, keys in runs:
+            count = 0
+            if room > 0 and (hosted := self._find(partition)) is not None:
+                try:
+                    if self._may_serve(hosted, keys, schema, epoch) and (
+                        self._may_read_latest(hosted, keys)
+                        if consistent
+                        else responder.received_at <= hosted.freshness.serves_until or self._eventual.is_level(hosted)
+                    ):
+                        run_sizes, run_items = hosted.partition.get_each(keys, room, projection, consistent=consistent)
+                        units = list(map(read_units, run_sizes, repeat(consistent)))
+                        count = hosted.meter.reads.admit_first(keys[: len(units)], units)
+                        sizes += run_sizes[:count]
+                        items += run_items[:count]
+                        room -= max(sum(run_sizes), sum(map(len, run_items)))
+                except Exception as error:
+                    note_error(hosted, ReplicaWork.READ, error)
+            counts.append(count)
+        self._level.requests += max(0, len(items) - 1)  # the dispatcher has counted one
+        responder.items(storage_pb2.ItemsReply(items=items, sizes=sizes, counts=counts))
+        return True
+
+    def _may_serve(self, hosted: HostedReplica, keys: list[bytes], schema: tuple[int, int], epoch: int) -> bool:
+        """Apply what the keys must see, and return whether the replica is healthy and as the router expects it."""
+        if hosted.applying.entries:
+            hosted.applying.flush_for(keys)
+        table, owned = hosted.partition.schema, hosted.keys
+        return (
+            hosted.may_serve
+            and table is not None
+            and (hosted.table_id, table.schema_version) == schema
+            and (not epoch or epoch == hosted.replica.epoch)
+            and hosted.splitting.held is None
+            and hosted.partition.split is None
+            and owned.low <= min(keys)
+            and max(keys) < owned.high
+            and not (self._space.short and hosted.out_of_space and hosted.replica.role != "leader")
+        )
+
+    def _may_read_latest(self, hosted: HostedReplica, keys: list[bytes]) -> bool:
+        """Return whether the replica holds the lease, and is not a restored region's that lacks newer items."""
+        is_admitted = hosted.serves_all or (hosted.serving and self._stale_items.admission(hosted) is ItemAccess.SERVE)
+        return is_admitted and hosted.may_read(keys)
+
+
+def _expect(hosted: HostedReplica, keys: list[bytes], consistent: bool, probe: RowProbe) -> None:
+    """Tell the probe the rows of a run, unless it will be declined."""
+    if hosted.may_serve and not hosted.replica.log_only and (not consistent or hosted.replica.role == "leader"):
+        probe.expect_rows(layout.ITEM, keys)

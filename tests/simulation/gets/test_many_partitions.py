@@ -1,0 +1,165 @@
+"""A group has the keys of several partitions, and each of them may fare differently."""
+
+import asyncio
+from math import inf
+
+import orjson
+import pytest
+
+from tests.simulation.cold.pages import Coldness, cold_pages
+from tests.simulation.gets.shop import run
+from tests.support.waiting import until
+from trizone.cluster.monitoring.kept_requests import KeptQuery
+from trizone.cluster.requests.call import Call
+from trizone.cluster.wire import storage_pb2
+from trizone.router.core.forms import KeySource
+from trizone.storagenode.storage.paging.fetcher import FetchPurpose
+
+pytestmark = pytest.mark.extended
+COUNT = 40
+ITEMS = [{"p": {"S": str(number)}, "v": {"N": str(number)}} for number in range(COUNT)]
+KEYS = [{"p": each["p"]} for each in ITEMS]
+
+
+def on_six_partitions(story, leaders="spread"):
+    async def filled(shop):
+        await shop.create("texts", ["p:S"], ITEMS)
+        await story(shop)
+
+    run(filled, partitions=6, leaders=leaders)
+
+
+def gets(shop):
+    return [shop.request({"TableName": "texts", "Key": key, "ConsistentRead": True}) for key in KEYS]
+
+
+def batch(shop):
+    body = {"RequestItems": {"texts": {"Keys": KEYS, "ConsistentRead": True}}}
+    return shop.request(body, "BatchGetItem")
+
+
+def table_of(shop):
+    return shop.router.catalog.table("texts")
+
+
+def rows(shop):
+    return list(map(KeySource(table_of(shop), True, b"").row_of, KEYS))
+
+
+def partitions(shop):
+    return [shop.router.executor.topology.partition_for(table_of(shop).id, row) for row in rows(shop)]
+
+
+def leaders(shop):
+    return [(node, it) for node in shop.cluster.nodes for it in node.hosted_of("texts") if it.replica.role == "leader"]
+
+
+def units(shop):
+    return sum(node.hosted_of("texts")[0].meter.reads._totals.consumed for node in shop.cluster.nodes)
+
+
+async def sent_requests(shop):
+    """Return the requests that the router has sent before any virtual time has passed."""
+    for _ in range(6):
+        await asyncio.sleep(0)
+    return [each for lane in shop.router.executor._lanes.all() for each in lane.unanswered.values()]
+
+
+def test_a_lone_batch_leaves_at_once_with_one_request_for_each_node():
+    async def story(shop):
+        answers = shop.send([batch(shop)])
+        sent = await sent_requests(shop)
+        assert len({each.node for each in sent}) == len(sent) == 3
+        assert sum(len(each.call.operation.partitions) for each in sent) == 6
+        assert orjson.loads((await answers)[0].body) == {"Responses": {"texts": ITEMS}, "UnprocessedKeys": {}}
+
+    on_six_partitions(story)
+
+
+def test_many_batches_are_cut_into_groups_whose_replies_have_room():
+    async def story(shop):
+        answers = shop.send([batch(shop) for _ in range(16)])
+        sizes = [len(each.call.operation.keys) for each in await sent_requests(shop)]
+        assert (max(sizes), sum(sizes)) == (64, 16 * COUNT)
+        assert [orjson.loads(each.body)["Responses"]["texts"] for each in await answers] == 16 * [ITEMS]
+        assert shop.router.gets.answered == 16 * COUNT
+
+    on_six_partitions(story, "gathered")
+
+
+DECLINES = {
+    "without a lease": lambda hosted, patch: patch.setattr(hosted.replica, "may_read", lambda _: False),
+    "being sealed": lambda hosted, patch: patch.setattr(hosted.splitting, "held", []),
+    "damaged": lambda hosted, patch: patch.setattr(hosted, "may_serve", False),
+    "in another epoch": lambda hosted, patch: patch.setattr(hosted.replica, "epoch", hosted.replica.epoch + 1),
+}
+
+
+@pytest.mark.rotating_repeats
+@pytest.mark.parametrize("state", DECLINES)
+def test_a_partition_that_cannot_serve_costs_only_its_own_keys_a_second_trip(state):
+    async def story(shop):
+        _, hosted = leaders(shop)[0]
+        declined = sum(each.id == hosted.partition_id for each in partitions(shop))
+        shop.router.executor._routes.learn_epoch(hosted.partition_id, hosted.replica.epoch)
+        with pytest.MonkeyPatch.context() as patch:
+            DECLINES[state](hosted, patch)
+            answers = shop.send([batch(shop)])
+            assert await until(lambda: shop.router.gets._alone, 1, step=0.00001)
+        assert orjson.loads((await answers)[0].body)["Responses"]["texts"] == ITEMS
+        assert 0 < shop.router.gets.answered == COUNT - declined < COUNT
+        assert units(shop) == COUNT
+        assert shop.router.gets._alone == {hosted.partition_id}
+
+    on_six_partitions(story)
+
+
+def test_the_record_of_a_get_names_its_own_partition_when_its_node_is_silent():
+    async def story(shop):
+        await leaders(shop)[0][0].crash(power_lost=True)
+        answers = await shop.send(gets(shop))
+        assert [orjson.loads(each.body)["Item"] for each in answers] == ITEMS
+        for answer, partition in zip(answers, partitions(shop), strict=True):
+            (record,) = shop.router.history.kept.select(KeptQuery(answer.request_id))
+            assert record.nodes[0].outcome == "silent"
+            assert {each.partition for each in record.nodes} == {partition.id}
+
+    on_six_partitions(story, "gathered")
+
+
+def test_a_node_answers_the_group_of_an_older_router_and_no_key_of_another_partition():
+    async def story(shop):
+        executor, (first, *_) = shop.router.executor, partitions(shop)
+        places = [at for at, each in enumerate(partitions(shop)) if each is first]
+        own = [rows(shop)[at] for at in places]
+        for keys, expected in ((own, [ITEMS[at] for at in places]), (rows(shop), [])):
+            reply = await executor.call(Call(table_of(shop), own[0], storage_pb2.Gets(keys=keys, consistent=True)))
+            assert list(map(orjson.loads, reply.items.items)) == expected
+
+    on_six_partitions(story)
+
+
+@pytest.mark.parametrize("loses_lease", [False, True])
+def test_a_group_waits_for_the_pages_of_all_its_partitions_and_a_warm_one_passes_it(loses_lease):
+    async def story(shop):
+        (node, first), (_, second), *warm = leaders(shop)
+        for _, hosted in warm:
+            hosted.store.pages.is_warm = True
+        first.store.pages.evict()
+        second.store.pages.evict()
+        places = [at for at, each in enumerate(partitions(shop)) if each.id == warm[0][1].partition_id]
+        waits = first.pages.waits[FetchPurpose.REQUEST]
+        with coldness.of(node.disk).of(inf):
+            cold = shop.send([batch(shop)])
+            assert await until(lambda: node.node.load.waiting == 1, 1)
+            passing = await shop.send([gets(shop)[at] for at in places])
+            assert [orjson.loads(each.body)["Item"] for each in passing] == [ITEMS[at] for at in places]
+            assert (shop.router.gets.answered, cold.done()) == (len(places), False)
+            if loses_lease:
+                await node.node.elections.hand_over_all()
+        assert orjson.loads((await cold)[0].body)["Responses"]["texts"] == ITEMS
+        assert shop.router.gets.answered == len(places) + (0 if loses_lease else COUNT)
+        assert loses_lease or first.pages.waits[FetchPurpose.REQUEST] == waits + 2
+
+    with cold_pages(Coldness(kept_s=100)) as coldness:
+        on_six_partitions(story, "gathered")
