@@ -9,6 +9,10 @@ MEMORY_S: Final = 300.0
 """A step that is so old counts about a third as much as the newest."""
 STALL_S: Final = 60.0
 """Work stands still if it takes no step for so long, and for twice as long as its last step took, up to a limit."""
+MEASURED_S: Final = 5.0
+MEASURED_SHARE: Final = 0.05
+AMPLY_MEASURED_S: Final = 60.0
+"""An estimate needs steps over that time and share of the work, or over this time. The first are often tiny."""
 
 
 class Forecast:
@@ -47,8 +51,9 @@ class Forecast:
         return int(now - self._alive_at) if self._is_long(now - self._alive_at) else 0
 
     def remaining_s(self, now: float) -> int | None:
-        """Return the estimate. It is None before the second step, while the next is overdue, and after the last."""
-        if not self._seconds or self.fraction >= 1 or self._is_long(now - self._stepped_at):
+        """Return the estimate. It is None until enough is measured, while a step is overdue, and after the last."""
+        needed_s = MEASURED_S if self._gained >= MEASURED_SHARE else AMPLY_MEASURED_S
+        if self._seconds < needed_s or self.fraction >= 1 or self._is_long(now - self._stepped_at):
             return None
         return ceil((1 - self.fraction) * self._seconds / self._gained)
 

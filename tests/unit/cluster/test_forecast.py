@@ -21,16 +21,31 @@ def steady(first, last):
     "states",
     [
         pytest.param(steady(0, 600), id="steady"),
-        pytest.param([0, *steady(597, 600)], id="a new observer sees the jump to a checkpoint"),
+        pytest.param([0, *steady(540, 600)], id="a new observer sees the jump to a checkpoint"),
         pytest.param([*steady(500, 700), *steady(590, 600)], id="it goes back"),
         pytest.param([*steady(500, 595), *[0.595] * 5_000, *steady(596, 600)], id="after a long outage"),
-        pytest.param([*steady(0, 50), *((each, "later") for each in steady(595, 600))], id="a stage is skipped"),
-        pytest.param([0, (0, "later"), *((each, "later") for each in steady(597, 600))], id="a stage resumes"),
+        pytest.param([*steady(0, 20), *((each, "later") for each in steady(540, 600))], id="a stage is skipped"),
+        pytest.param([0, (0, "later"), *((each, "later") for each in steady(540, 600))], id="a stage resumes"),
     ],
 )
 def test_the_estimate_follows_the_speed(states):
     forecast, now = followed(states)
     assert (forecast.remaining_s(now), forecast.stalled_s(now)) == (pytest.approx(400, abs=2), 0)
+
+
+@pytest.mark.parametrize(
+    ("states", "step_s", "remaining_s"),
+    [
+        pytest.param([0, 1e-7, 2e-7], 0.1, None, id="small tables finish before a large one reports"),
+        pytest.param([0, 0.1, 0.2, 0.3], 0.2, None, id="too short"),
+        pytest.param(steady(0, 30), 1, None, id="too little"),
+        pytest.param([number / 100 for number in range(11)], 1, 90, id="a tenth in ten seconds"),
+        pytest.param([number / 100_000 for number in range(81)], 1, 99_920, id="little in over a minute"),
+    ],
+)
+def test_there_is_no_estimate_until_enough_is_measured(states, step_s, remaining_s):
+    forecast, now = followed(states, step_s)
+    assert forecast.remaining_s(now) == pytest.approx(remaining_s, abs=1)
 
 
 def test_the_estimate_forgets_an_earlier_speed():
