@@ -12,10 +12,12 @@ import time
 from math import inf
 from typing import Final
 
+from trizone.cluster.archive.catalog_copy import has_folder
 from trizone.console.model.backup_view import BackupList, ClusterBackup
 from trizone.console.session import ConsoleSession
 from trizone.errors import AccessError, ClientError, CommandError
 from trizone.operator_tools.backup.copies import cluster_backups, open_archive
+from trizone.operator_tools.backup.own_archive import MissingFolderError
 from trizone.toolkit.client import connect
 from trizone.toolkit.client.cluster_client import ClusterClient
 from trizone.toolkit.local.discovery import find_directory
@@ -77,6 +79,9 @@ class BackupReader:
         archive = self._session.monitor.picture().status.archive  # only an admin gets past this
         with open_archive(_local_client(self._session).router_settings) as store:
             files = asyncio.run(cluster_backups(store))
+            # Without a problem, a missing folder is one that auto-admin is about to create.
+            if archive and archive.history and archive.problems and not asyncio.run(has_folder(store, archive.history)):
+                raise MissingFolderError(archive.history)
         # Clusters may share an archive. `each.root` is the folder that holds a backup, and `archive.history` is this
         # cluster's folder. If that is unknown, the backups of all folders are shown.
         found = [

@@ -147,6 +147,21 @@ async def test_deleted_tables_are_skipped_unless_their_backup_was_finished(site)
 
 
 @simulated()
+async def test_deleting_a_table_waits_for_its_unfinished_backup_and_is_refused_if_that_takes_long(site):
+    await add_tables(site, "orders")
+    with patch.object(patience, "STANDSTILL_S", 60), hanging(site, "orders"):
+        run = asyncio.create_task(manual(site))
+        assert await until(lambda: record_of(site, "orders")[0])
+        refused = await site.client.call_once("DeleteTable", {"TableName": "orders"})
+        assert "ResourceInUseException" in refused.error
+        deletion = asyncio.create_task(call(site, "DeleteTable", TableName="orders"))
+        await asyncio.sleep(1)
+        assert not deletion.done()
+    await deletion
+    assert (await run).copy.saved.keys() == {TABLE, "orders"}
+
+
+@simulated()
 async def test_a_table_that_is_being_restored_is_skipped(site):
     arn = (await call(site, "CreateBackup", TableName=TABLE, BackupName="one"))["BackupDetails"]["BackupArn"]
     assert await until(lambda: record_of(site, TABLE)[1].available)
@@ -174,11 +189,12 @@ async def test_hanging_unanswered_deleted_and_damaged_backups_are_lacking(site):
         return await read(calls, partition, request)
 
     read, store = changes.read_partition, site.cluster.storage.archive
-    await add_tables(site, "hanging", "leaderless", "cancelled", "damaged")
-    with patch.object(changes, "read_partition", without_leader), hanging(site, "hanging"):
+    await add_tables(site, "hanging", "leaderless", "cancelled", "aborted", "damaged")
+    with patch.object(changes, "read_partition", without_leader), hanging(site, "hanging"), hanging(site, "aborted"):
         began, run = now(), asyncio.create_task(manual(site))
         assert await until(lambda: sum(each.available for each in records(site).values()) == 3)
-        await delete_records(operator_of(site.cluster), [record_of(site, "cancelled")[0]])
+        await asyncio.sleep(1)  # until the command has seen that
+        await delete_records(operator_of(site.cluster), [record_of(site, name)[0] for name in ("cancelled", "aborted")])
         folder = f"/data/{site.topology.table_named('damaged').id}/"
         for key in [key for key in store.objects if folder in key]:
             del store.objects[key]
@@ -186,7 +202,8 @@ async def test_hanging_unanswered_deleted_and_damaged_backups_are_lacking(site):
     assert STANDSTILL_S < now() - began < 2 * STANDSTILL_S
     assert isinstance(error, PartialBackupError)
     reasons = {name: lack.reason for name, lack in (await copy_of(site, "manual")).lacks.items()}
-    words = {"hanging": "no progress", "leaderless": "not answer", "cancelled": "was deleted", "damaged": "was damaged"}
+    words = {"hanging": "no progress", "leaderless": "not answer", "damaged": "was damaged"}
+    words |= {"cancelled": "deleted with DeleteBackup", "aborted": "before it was finished: with DeleteBackup, or"}
     assert {name: words[name] in reason for name, reason in reasons.items()} == dict.fromkeys(words, True)
     assert saved(site) == {"manual": {TABLE}}
     await call(site, "DeleteTable", TableName="leaderless")

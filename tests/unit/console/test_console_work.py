@@ -9,6 +9,7 @@ from unittest.mock import Mock
 
 import pytest
 
+from trizone.cluster.settings import RouterSettings
 from trizone.console import cluster_backups
 from trizone.console.long_jobs import JOBS_MAX, counted_as_long_job, run_long_job
 from trizone.console.transfers import import_upload
@@ -43,6 +44,18 @@ def test_long_jobs_leave_the_pages_their_threads_and_a_further_one_is_refused():
                 raise KeyError
 
     asyncio.run(scene())
+
+
+@pytest.mark.parametrize("has_folder", [True, False])
+def test_an_archive_without_the_cluster_s_folder_is_not_shown_as_empty(monkeypatch, tmp_path, has_folder):
+    if has_folder:
+        (tmp_path / "clusters/own").mkdir(parents=True)
+        (tmp_path / "clusters/own/marker").touch()
+    session = Mock(**{"backups.return_value": []})
+    session.monitor.picture().status.archive = SimpleNamespace(history="own", problems=("any",))
+    client = SimpleNamespace(router_settings=RouterSettings(cluster_id="any", archive=tmp_path.as_uri()))
+    monkeypatch.setattr(cluster_backups, "_local_client", lambda _: client)
+    assert ("backups cannot be read" in cluster_backups.BackupReader(session, "").read().problem) != has_folder
 
 
 @pytest.mark.parametrize(("backups", "lists"), [(3, 60), (1_000, 12), (100_000, 2)])

@@ -16,6 +16,7 @@ from trizone.errors import CommandError
 from trizone.operator_tools.backup.backup import (
     CreatedBackup,
     PartialBackupError,
+    confirm_listing,
     create_backup,
     delete_backup,
     explain_partial,
@@ -62,13 +63,35 @@ async def _run(arguments: argparse.Namespace) -> None:
             await end_schedule(admin)
         print("No scheduled backup is expected any more. Stop the timer or CronJob too, or its next run begins again.")
     elif arguments.list:
-        entries = await list_backups(client)
-        print_backups(entries)
-        _print_lacks(entries, await explain_partial(client, entries))
+        await _list(client)
     elif arguments.delete:
         await _delete(client, arguments.delete)
     else:
         _print_created(await create_backup(client, arguments.name, print_progress))
+
+
+def advice_after_interruption(arguments: argparse.Namespace) -> str:
+    """Return what Ctrl-C has left, and how to go on; "" for an action that it cannot leave half done."""
+    if arguments.action == "restore":
+        return "What is restored stays, and tables that have begun go on loading. Run the same command again to finish."
+    if arguments.delete:
+        return "The backup may be partly deleted. Run the same command again to finish."
+    if arguments.list or arguments.unschedule:
+        return ""
+    return "An unfinished backup is discarded, and finished ones stay. Run the command again for a new one."
+
+
+async def _list(client: ClusterClient) -> None:
+    """Print what the archive has. It is said to have no backups only if it is known to be the cluster's."""
+    entries = await list_backups(client)
+    if entries:
+        print_backups(entries)
+    if not await confirm_listing(client, entries):
+        location = client.router_settings.archive
+        warn(f"warning: {location} shows nothing of this cluster, and no auto-admin answers whether it should.")
+    elif not entries:
+        print_backups(entries)
+    _print_lacks(entries, await explain_partial(client, entries))
 
 
 async def _take_scheduled(client: ClusterClient, options: ScheduleOptions) -> None:

@@ -94,9 +94,15 @@ def define_archive(archive: Parser) -> None:
 
 
 def _back_up_or_restore(arguments: argparse.Namespace) -> None:
-    from trizone.cli.cluster_backups.backup_commands import run
+    from trizone.cli.cluster_backups.backup_commands import advice_after_interruption, run
+    from trizone.toolkit.terminal.progress import warn
 
-    asyncio.run(run(arguments))
+    try:
+        asyncio.run(run(arguments))
+    except KeyboardInterrupt:
+        if advice := advice_after_interruption(arguments):
+            warn(f"Interrupted. {advice}")
+        raise
 
 
 def _verify(arguments: argparse.Namespace) -> int:

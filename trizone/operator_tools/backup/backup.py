@@ -40,7 +40,7 @@ from trizone.cluster.runtime.random_source import SystemRandom
 from trizone.cluster.settings import RouterSettings
 from trizone.cluster.stack_rows import STACKS
 from trizone.dynamo.errors import ApiError
-from trizone.errors import CommandError
+from trizone.errors import ClientError, CommandError
 from trizone.operator_tools.backup.copies import (
     POLL_INTERVAL_S,
     CatalogFile,
@@ -54,6 +54,7 @@ from trizone.operator_tools.backup.copies import (
     own_root,
 )
 from trizone.operator_tools.backup.lacks import TABLES_NAMED, LackFinder, LackingTable, LastGoodBackups, some_of
+from trizone.operator_tools.backup.own_archive import OwnArchive
 from trizone.operator_tools.backup.rows import RelayedRows
 from trizone.operator_tools.backup.stacks import copy_stacks
 from trizone.operator_tools.backup.table_backups import TableBackups, delete_records
@@ -65,6 +66,8 @@ STACK_READS_MAX: Final = 5
 """The most attempts to read the CloudFormation stacks while no table changes. After that, the last result is used."""
 RUNNING_S: Final = 3 * COPY_AGAIN_S
 """A cluster whose latest state is older than this counts as stopped."""
+CONFIRM_S: Final = 8.0
+"""How long a listing waits for auto-admin. It must also work after a disaster."""
 
 
 class CreatedBackup(NamedTuple):
@@ -120,6 +123,19 @@ async def list_backups(client: ClusterClient) -> list[CatalogFile]:
         return await cluster_backups(store) + await latest_states(store)
 
 
+async def confirm_listing(client: ClusterClient, entries: list[CatalogFile]) -> bool:
+    """Raise CommandError if the listed archive lacks the cluster's folder. Return False if auto-admin cannot tell."""
+    settings = client.router_settings
+    roots = {each.root for each in entries if each.root.startswith(f"{settings.cluster_id}-")}
+    with open_archive(settings) as store, contextlib.suppress(ClientError, TimeoutError):
+        if any([await has_folder(store, root) for root in roots]):
+            return True
+        async with asyncio.timeout(CONFIRM_S), client.admin() as admin:
+            await OwnArchive(admin, store).await_folder()
+        return True
+    return False
+
+
 async def explain_partial(client: ClusterClient, entries: list[CatalogFile]) -> dict[str, list[LackingTable]]:
     """Return the first tables that each of these backups lacks, by its key."""
     with open_archive(client.router_settings) as store:
@@ -135,7 +151,7 @@ async def delete_backup(client: ClusterClient, name: str, written: float | None 
     _check_name(name.rpartition("/")[2])
     with open_archive(client.router_settings) as store:
         async with client.admin() as admin:
-            return await _delete(admin, store, name, written)
+            return await _delete(admin, OwnArchive(admin, store), name, written)
 
 
 def _check_name(name: str) -> None:
@@ -154,6 +170,7 @@ async def write_backup(
     if name.startswith(LATEST):
         raise CommandError(f"Names that begin with {LATEST} are reserved for latest states; choose another.", code=1)
     await checked_client(admin, store)
+    store = OwnArchive(admin, store)
     # Give the cluster its folder in the archive, unless the catalog already names one.
     new_root = ArchiveRoot(new_root_name(admin.cluster_id, SystemRandom().bytes(4)))
     own = await admin.records.change(ROOTS, OWN, lambda stored: stored or new_root) or new_root
@@ -177,10 +194,12 @@ async def write_backup(
         await read_catalog(store, copy_key)  # verifies the upload
     except BaseException:
         if copy_key:  # otherwise it would be listed, although its tables' backups are deleted
-            with contextlib.suppress(ObjectStoreError):
+            with contextlib.suppress(ObjectStoreError, ApiError):
                 await store.delete(copy_key)
-        with contextlib.suppress(ApiError):
+        try:
             await delete_records(admin, parts.keys.values())
+        except ApiError:
+            on_progress(ProgressEvent("warning", f"Backups of tables with the name {name} may remain."))
         raise
     for tables, why in ((deleted, "deleted meanwhile"), (unfinished, "still being created or filled")):
         if tables:

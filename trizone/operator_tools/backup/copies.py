@@ -36,6 +36,7 @@ from trizone.cluster.objects.store import ObjectStore, ObjectStoreError
 from trizone.cluster.runtime.random_source import SystemRandom
 from trizone.cluster.settings import Settings
 from trizone.errors import CommandError
+from trizone.operator_tools.backup.own_archive import OwnArchive
 
 POLL_INTERVAL_S = 0.2
 
@@ -79,10 +80,15 @@ def open_archive(settings: Settings) -> Iterator[ObjectStore]:
         raise CommandError(f"The archive {settings.archive} cannot be used: {error}.", code=1) from None
 
 
-async def checked_client(admin: AdminConnection, store: ObjectStore) -> ArchiveClient:
-    """Return a client of auto-admin's archiver, once it is known to use the same archive as `store`."""
+async def checked_client(admin: AdminConnection, store: ObjectStore, *, only_reads: bool = False) -> ArchiveClient:
+    """Return a client of auto-admin's archiver, once it is known to use the same archive as `store`.
+
+    Unless the caller `only_reads` a backup that it has found, the archive must have the cluster's folder.
+    """
     if not (await admin.topology()).enabled(Feature.ARCHIVE):
         raise CommandError("Backups need the new version on every process: finish the upgrade first.", code=1)
+    if not only_reads:  # before the probe, whose object would create a missing archive's directory
+        await OwnArchive(admin, store).await_folder()
     client = ArchiveClient(admin.client, admin.cluster_id)
     if problem := await client.probe(store, "the command line", SystemRandom()):
         raise CommandError(f"{problem}.", code=1)

@@ -14,6 +14,7 @@ import asyncio
 import contextlib
 import uuid
 from collections import Counter
+from collections.abc import Container
 from functools import partial
 from pathlib import Path
 from typing import Final, NamedTuple, TypeVar
@@ -139,16 +140,17 @@ async def _restore(
     name = options.name
     at = options.time_ms
     settings = client.router_settings
-    await checked_client(admin, store)
     topology = await admin.topology()
     unlock = unlock_with(settings, SystemClock(), SystemRandom())
     own = own_root(topology)
 
     # Read the source.
-    if name:
-        entry = await find_entry(store, name, own)
-    else:
-        entry = await _only_former_cluster(store, own, settings.archive)
+    try:
+        entry = await (find_entry(store, name, own) if name else _only_former_cluster(store, own, settings.archive))
+    except CommandError:
+        await checked_client(admin, store)  # a wrong or absent archive is the better explanation
+        raise
+    await checked_client(admin, store, only_reads=True)
     copy = entry.readable()
     lacking = await LackFinder(store).tables(entry)
     backups = {each.last_id: each.last for each in lacking if each.last} | await backups_of(store, copy)
@@ -195,7 +197,7 @@ async def _restore(
 
     # All checks have passed: change the cluster.
     await add_users(admin, users, translation, {plan.definition.name for plan in plans}, listing)
-    await _add_backups(admin, store, backups, own, listing)
+    await _add_backups(admin, store, backups, own, listing, needed=backups if entry.is_latest else {*saved.values()})
     if copy.root not in ("", own):
         await admin.records.change(RESTORED_FROM, copy.root, partial(_unless_stored, now))
     for table_name, fallback in earlier.items():
@@ -430,26 +432,37 @@ def _definition(table: Table, began: float, translation: Translation) -> Table:
 
 
 async def _add_backups(
-    admin: AdminConnection, store: ObjectStore, backups: dict[str, Backup], own: str, listing: RestoreListing
+    admin: AdminConnection,
+    store: ObjectStore,
+    backups: dict[str, Backup],
+    own: str,
+    listing: RestoreListing,
+    needed: Container[str],
 ) -> None:
-    """List the former cluster's backups here, unless they are gone or damaged, or exceed the quota."""
+    """List the former cluster's backups here, unless they are gone or damaged, or exceed the quota.
+
+    `needed` has the ids of those from which this restore may take a table.
+    """
     listed = BACKUPS.all((await admin.topology()).records)
     for key, backup in backups.items():
         if key in listed:
             continue
+        which = f"This is the backup {backup.name} of {shown_time(backup.created)}"
+        which += "." if key in needed else ", which this restore does not need."
         source, damage = await backup_choice(store, backup)
         if source is None:
-            listing.add("backup", key, "left out", "not listed, because the archive does not hold all of it")
+            listing.add("backup", key, "left out", f"not listed, because the archive does not hold all of it. {which}")
             continue
         if damage:
-            listing.add("backup", key, "earlier", f"listed as of {exact_time(source.calendar_time)}, because {damage}")
+            detail = f"listed as of {exact_time(source.calendar_time)}, because {damage}. {which}"
+            listing.add("backup", key, "earlier", detail)
         new = replace(backup.moved_to(source) if damage else backup, available=True, foreign=source.root != own)
         try:
             await admin.records.change(BACKUPS, key, partial(_unless_stored, new))
         except ApiError as error:
             if error.status >= 500:
                 raise
-            listing.add("backup", key, "left out", f"not listed: {error.message}")
+            listing.add("backup", key, "left out", f"not listed: {error.message.rstrip('.')}. {which}")
 
 
 def _unless_stored(new: T, stored: T | None) -> T:

@@ -27,6 +27,7 @@ from trizone.cluster.clients.commands import AdminConnection
 from trizone.cluster.objects.store import AccessDeniedError, ObjectStore
 from trizone.operator_tools.backup.backup import retire_copy
 from trizone.operator_tools.backup.copies import cluster_time, own_root
+from trizone.operator_tools.backup.own_archive import OwnArchive
 from trizone.operator_tools.backup.table_backups import delete_records, for_each
 from trizone.operator_tools.backup.verify import ArchiveCheck
 from trizone.toolkit.terminal.progress import ProgressCallback, ProgressEvent
@@ -53,7 +54,7 @@ class Retention:
 
     def __init__(self, admin: AdminConnection, store: ObjectStore, on_progress: ProgressCallback) -> None:
         self._admin = admin
-        self._store = store
+        self._store = OwnArchive(admin, store)  # else an empty mount point would make every backup look damaged
         self._on_progress = on_progress
         self.damaged: set[str] = set()
         """The names of the backups that were found damaged."""

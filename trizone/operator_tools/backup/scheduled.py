@@ -27,6 +27,7 @@ from trizone.operator_tools.backup.backup import CreatedBackup, PartialBackupErr
 from trizone.operator_tools.backup.copies import POLL_INTERVAL_S, checked_client, cluster_time
 from trizone.operator_tools.backup.lacks import some_of
 from trizone.operator_tools.backup.lease import await_end, lease_end, renewing_lease
+from trizone.operator_tools.backup.own_archive import OwnArchive
 from trizone.operator_tools.backup.retention import Retention, change_schedule, read_schedule
 from trizone.operator_tools.backup.verify import ArchiveCheck
 from trizone.toolkit.terminal.progress import ProgressCallback, ProgressEvent
@@ -149,7 +150,8 @@ class ScheduledBackup:
             if seen.backups and seen.age_s(now) < (unless_within_s or 0):
                 newest, copy = seen.backups[0], None
                 with suppress(AccessDeniedError):  # the retention reports it
-                    copy = await self._retention.good_copy(newest, ArchiveCheck(self._store, read_data=False))
+                    check = ArchiveCheck(OwnArchive(self._admin, self._store), read_data=False)
+                    copy = await self._retention.good_copy(newest, check)
                 if copy is not None and not copy.lacks:
                     self._on_progress(ProgressEvent("step", f"The backup {newest.name} is recent enough."))
                     return None

@@ -24,6 +24,11 @@ from trizone.toolkit.terminal.progress import NO_STATUS, ProgressCallback, Progr
 T = TypeVar("T")
 CALLS_AT_ONCE: Final = 8
 """Auto-admin changes the catalog in turns, so more calls would only delay the changes of others."""
+DELETED: Final = "Its new backup was deleted with DeleteBackup or by another command"
+DELETED_UNFINISHED: Final = (
+    "Its new backup was deleted before it was finished: with DeleteBackup, or by auto-admin, whose log then reports "
+    "lost changes or damage"
+)
 
 
 class TableBackups:
@@ -37,6 +42,7 @@ class TableBackups:
         self._name = name
         self.keys: dict[int, str] = {}
         self.failures: dict[int, str] = {}
+        self._finished: set[str] = set()  # the backups that were seen available, which auto-admin never deletes
 
     async def begin(self, tables: Iterable[Table], now: float) -> None:
         """Start the backups of all tables, and wait for none. `now` is the cluster's time."""
@@ -76,8 +82,7 @@ class TableBackups:
             on_progress(NO_STATUS)
         topology = await self._admin.topology()
         for table in [table for table, key in self.keys.items() if BACKUPS.get(topology.records, key) is None]:
-            del self.keys[table]
-            self.failures[table] = "Its backup failed or was deleted; see trizone status"
+            self.failures[table] = DELETED if self.keys.pop(table) in self._finished else DELETED_UNFINISHED
         return topology
 
     async def _check(
@@ -103,11 +108,13 @@ class TableBackups:
             try:
                 topology = await self._admin.topology()
                 backups = {key: each for key in self.keys.values() if (each := BACKUPS.get(topology.records, key))}
+                self._finished.update(key for key, each in backups.items() if each.available)
                 finished = sum(each.available for each in backups.values())
                 if finished == len(backups) or await patience.is_over(backups.values()):
                     return topology, patience.problems
                 parts = [(each.size, each.available or patience.fractions.get(key, 0)) for key, each in backups.items()]
-                on_progress(status_of_parts(f"{finished:,} of {len(backups):,} tables are backed up", parts))
+                note = _first_problem(backups.values(), patience.problems)
+                on_progress(status_of_parts(f"{finished:,} of {len(backups):,} tables are backed up{note}", parts))
             except ApiError as error:
                 patience.bear(error)
             await patience.pause()
@@ -117,6 +124,12 @@ class TableBackups:
         await self._admin.records.change(BACKUPS, self.keys[table], lambda _: None)
         del self.keys[table]
         self.failures[table] = reason
+
+
+def _first_problem(backups: Iterable[Backup], problems: dict[int, str]) -> str:
+    """Return what holds up the first table that has a problem, as an addition to the status, or ""."""
+    tables = (each.table for each in backups if each.table.id in problems)
+    return next((f" ({table.name}: {problems[table.id].partition(': ')[0]})" for table in tables), "")
 
 
 async def delete_records(admin: AdminConnection, keys: Collection[str]) -> None:
