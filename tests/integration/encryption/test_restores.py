@@ -61,6 +61,7 @@ def test_an_empty_cluster_needs_only_the_archive_and_the_key(tmp_path, capsys, m
         command("key", "disable", "mine")
         await_status(client, "orders", INACCESSIBLE)
         assert "KMS key disabled error" in command("cluster", "backup", "locked", code=1)
+        command("cluster", "backup", "--delete", "locked")  # it is partial, which would fail every check below
 
     assert "KMS key disabled error" in verify(keys, 1)
     assert "a key was not tried" in verify(None, 0)
