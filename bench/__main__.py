@@ -1,7 +1,7 @@
 """`make bench`: requests per second, latency, and CPU per request over all processes of a cluster.
 
-Starts a cluster of its own with the defaults, and then one as it is deployed. Or it measures one that runs:
---url URL --pids 1,2,3. Client and cluster share the machine.
+Starts a cluster of its own with the defaults, and then as it is deployed, with 3 and with 100 partitions. Or it
+measures one that runs: --url URL --pids 1,2,3. Client and cluster share the machine.
 "busiest" is the CPU of the process that takes most of it, which is what limits a cluster whose cores are free.
 """
 
@@ -18,13 +18,14 @@ from bench import growth, lag
 from bench.expressions import EXPRESSIONS
 from bench.harness.calls import call, prepare
 from bench.harness.load import Measured, all_of, counts, for_seconds, run
-from bench.harness.modes import MODES, add_modes
-from bench.harness.requests import WORKLOADS, Requests
+from bench.harness.modes import MANY_PARTITIONS, MODES, add_modes, with_partitions
+from bench.harness.requests import ANSWER_CHECKS, WORKLOADS, Requests
 from bench.harness.server import cpu_by_process, exiting_on_sigterm
 from bench.transactions import TRANSACTIONS
 
 LOAD_CONNECTIONS = 16
 WARM_UP_S = 0.5
+PARTITIONS_BY_MODE = {"default": [3], "deployed": [3, MANY_PARTITIONS]}
 KINDS = {"single": WORKLOADS, "expressions": EXPRESSIONS, "transactions": TRANSACTIONS}
 ALL = WORKLOADS | EXPRESSIONS | TRANSACTIONS
 
@@ -37,7 +38,7 @@ async def measure(
     await run(requests.endpoint, for_seconds(stream, WARM_UP_S), connections)
     before: list[float] = []
     timed = for_seconds(stream, seconds, lambda: before.extend(cpu_by_process(pids)))
-    measured = await run(requests.endpoint, timed, connections)
+    measured = await run(requests.endpoint, timed, connections, ANSWER_CHECKS.get(ALL[workload]))
     return measured, [after - then for after, then in zip(cpu_by_process(pids), before, strict=True)]
 
 
@@ -83,7 +84,7 @@ def main() -> None:
     parser.add_argument("--leaders", choices=("spread", "gathered"), help="of a cluster of its own (as trizone up)")
     parser.add_argument("--routers", default="1", help="of a cluster of its own (1)")
     parser.add_argument("--nodes-per-zone", default="1", help="of a cluster of its own (1)")
-    parser.add_argument("--partitions", default="3", help="of a table in a cluster of its own (3)")
+    parser.add_argument("--partitions", type=counts, help="of a table in a cluster of its own (3; deployed: 3,100)")
     parser.add_argument(
         "--workloads", choices=(*KINDS, "lag", "growth"), default="single", help="what is measured (single)"
     )
@@ -96,7 +97,6 @@ def main() -> None:
         parser.error(f"--items must be more than {growth.SMALL}")
     pids = [int(pid) for pid in options.pids.split(",") if pid]
     own = ["--routers", options.routers, "--nodes-per-zone", options.nodes_per_zone]
-    own += ["--set", f"partitions_per_table={options.partitions}"]
     own += ["--leaders", options.leaders] if options.leaders else []
     if options.workloads == "growth":
         growth.growth(options.items, options.seconds)
@@ -110,9 +110,10 @@ def main() -> None:
         uvloop.run(bench(options.url.rstrip("/"), pids, connections, options.seconds, workloads))
         return
     for mode in options.modes:
-        with MODES[mode](own) as (endpoint, processes, _):
-            print(f"\n{mode} mode")
-            uvloop.run(bench(endpoint.rstrip("/"), processes, connections, options.seconds, workloads))
+        for count in options.partitions or PARTITIONS_BY_MODE[mode]:
+            with MODES[mode]([*own, *with_partitions(count)]) as (endpoint, processes, _):
+                print(f"\n{mode} mode, partitions: {count}")
+                uvloop.run(bench(endpoint.rstrip("/"), processes, connections, options.seconds, workloads))
 
 
 if __name__ == "__main__":

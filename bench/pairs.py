@@ -20,6 +20,7 @@ from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from itertools import product
 from pathlib import Path
+from typing import NamedTuple
 
 import uvloop
 
@@ -27,8 +28,18 @@ from bench.comparison import COMPARISON, TABLE_WORKLOADS, TableWorkload
 from bench.harness import nested
 from bench.harness.calls import prepare
 from bench.harness.load import all_of, counts, for_seconds, run
-from bench.harness.modes import MODES, add_modes
-from bench.harness.requests import ITEMS, QUERY_PARTITIONS, TOKEN, Requests, create_table, item_of, key_of
+from bench.harness.modes import MODES, add_modes, with_partitions
+from bench.harness.requests import (
+    ANSWER_CHECKS,
+    BATCH_GET_KEYS,
+    ITEMS,
+    QUERY_PARTITIONS,
+    TOKEN,
+    Requests,
+    create_table,
+    item_of,
+    key_of,
+)
 from bench.harness.server import cpu_by_process, cpu_seconds, exiting_on_sigterm, settle
 
 ROOT = Path(__file__).resolve().parents[1]
@@ -72,6 +83,8 @@ WORKLOADS = {
     "get": COMPARISON["get strong"],
     "get-eventual": COMPARISON["get eventual"],
     "get-missing": _get_missing,
+    "get-projected": COMPARISON["get projected"],
+    **{f"batch-get-{count}": COMPARISON[f"batch get {count}"] for count in BATCH_GET_KEYS},
     "query": COMPARISON["query of 20"],
     "put": COMPARISON["put 1 KB"],
     "put-new": _put_new,
@@ -98,6 +111,14 @@ def median_interval(values: Sequence[float]) -> tuple[float, float]:
     return ordered[cut], ordered[-1 - cut]
 
 
+class Case(NamedTuple):
+    """What both sides share in one table of results. With 0 `partitions`, their own settings apply."""
+
+    mode: str
+    partitions: int
+    connections: int
+
+
 class Side:
     """One running cluster with loaded tables."""
 
@@ -120,7 +141,8 @@ class Side:
         """Requests a second, and CPU seconds a request."""
         before: list[float] = []
         timed = for_seconds(self._requests[name], seconds, lambda: before.extend(cpu_by_process(self._pids)))
-        measured = uvloop.run(run(self._endpoint, timed, self._connections))
+        accept = ANSWER_CHECKS.get(WORKLOADS[name]) if name in WORKLOADS else None
+        measured = uvloop.run(run(self._endpoint, timed, self._connections, accept))
         if measured.errors and name != "transaction":  # transactions conflict
             sys.exit(f"{measured.errors} requests of the workload {name} failed.")
         if "index" in name or name in OWN_TABLES:
@@ -130,19 +152,18 @@ class Side:
 
 
 @contextmanager
-def _side(source: Path, arguments: str, mode: str, connections: int, options: argparse.Namespace) -> Iterator[Side]:
-    with MODES[mode](shlex.split(arguments), source) as (endpoint, pids, _):
-        yield Side(endpoint.rstrip("/"), pids, options.workloads, connections)
+def _side(source: Path, arguments: str, case: Case, options: argparse.Namespace) -> Iterator[Side]:
+    flags = with_partitions(case.partitions) if case.partitions else []
+    with MODES[case.mode]([*flags, *shlex.split(arguments)], source) as (endpoint, pids, _):
+        yield Side(endpoint.rstrip("/"), pids, options.workloads, case.connections)
 
 
-def _pairs(
-    old_source: Path, mode: str, connections: int, options: argparse.Namespace
-) -> Iterator[tuple[str, float, float, float]]:
+def _pairs(old_source: Path, case: Case, options: argparse.Namespace) -> Iterator[tuple[str, float, float, float]]:
     """For each pair: the workload, the ratio of the rates, and the old and the new CPU seconds a request."""
     for first in range(0, options.pairs, options.restart_after):
         with (
-            _side(old_source, options.old, mode, connections, options) as old,
-            _side(ROOT, options.new, mode, connections, options) as new,
+            _side(old_source, options.old, case, options) as old,
+            _side(ROOT, options.new, case, options) as new,
         ):
             time.sleep(options.rest)
             for name in options.workloads:
@@ -185,16 +206,18 @@ def add_options(parser: argparse.ArgumentParser, workloads: list[str]) -> None:
     parser.add_argument("--pairs", type=int, default=20, help="(20)")
     parser.add_argument("--seconds", type=float, default=1.0, help="per measurement (1)")
     parser.add_argument("--connections", type=counts, default=[64], help="one number or several: 1,64 (64)")
+    parser.add_argument("--partitions", type=counts, default=[0], help="of each table: 3,100 (as trizone up)")
     add_modes(parser, ["default"])
     parser.add_argument("--restart-after", type=int, default=5, metavar="PAIRS", help="(5)")
     parser.add_argument("--rest", type=float, default=0.0, help="seconds after loading; writes stay fresh for 60 (0)")
 
 
 def compare(old_source: Path, options: argparse.Namespace, old_name: str = "old", new_name: str = "new") -> None:
-    """Measure both sides, and print a table for each mode and number of connections."""
-    for mode, connections in product(options.modes, options.connections):
-        print(f"\n{mode} mode, connections: {connections}", flush=True)
-        _print_table(list(_pairs(old_source, mode, connections, options)), options.workloads, old_name, new_name)
+    """Measure both sides, and print a table for each mode and number of partitions and of connections."""
+    for case in map(Case._make, product(options.modes, options.partitions, options.connections)):
+        partitions = f", partitions: {case.partitions}" if case.partitions else ""
+        print(f"\n{case.mode} mode{partitions}, connections: {case.connections}", flush=True)
+        _print_table(list(_pairs(old_source, case, options)), options.workloads, old_name, new_name)
 
 
 def _print_table(

@@ -3,7 +3,7 @@
 The parts: `application` is one application test through boto3, `pytest` the same test with our fixture and with moto's
 mock, `rates` are requests a second, `etcd` compares puts and gets with three members of etcd, and `partitions` compares
 100 partitions with one. Each writes its own files. `rates` and `etcd` measure Trizone with its defaults, and as it is
-deployed.
+deployed. etcd runs in the same two ways.
 """
 
 from __future__ import annotations
@@ -28,12 +28,12 @@ from bench.application import application_test
 from bench.comparison import COMPARISON, TABLE_WORKLOADS
 from bench.harness import grpc_load
 from bench.harness.calls import call, prepare
-from bench.harness.etcd import etcd_workloads, program, started_etcd
+from bench.harness.etcd import Etcd, etcd_workloads, program, started_etcd
 from bench.harness.load import Measured, all_of, for_seconds, run
-from bench.harness.modes import MODES, add_modes
+from bench.harness.modes import MANY_PARTITIONS, MODES, add_modes, with_partitions
 from bench.harness.peer_servers import PEERS, install, started
 from bench.harness.pytest_runs import SUITES, pytest_milliseconds
-from bench.harness.requests import Requests
+from bench.harness.requests import ANSWER_CHECKS, Requests
 from bench.harness.results import Results
 from bench.harness.server import cpu_by_process, cpu_seconds, exiting_on_sigterm, settle
 
@@ -129,33 +129,42 @@ def rates(options: argparse.Namespace) -> Results:
 def beside_etcd(options: argparse.Namespace) -> Results:
     """Puts and consistent gets beside etcd, through its HTTP gateway and through gRPC, also from a single client."""
     results, executable = Results("requests a second", tuple(NAME_BY_MODE[mode] for mode in options.modes)), program()
-    with (
-        running(dict.fromkeys(results.subjects, ())) as clusters,
-        tempfile.TemporaryDirectory(prefix="trizone-bench-") as folder,
-        started_etcd(executable, Path(folder, "etcd")) as etcd,
-    ):
-        tables, workloads = _loaded_tables(clusters), etcd_workloads()
-        if uvloop.run(run(etcd.leader, all_of(workloads["put 1 KB"].http), LOAD_CONNECTIONS)).errors:
-            sys.exit("etcd did not take all items.")
-        http, grpc = f"etcd {etcd.version} HTTP", f"etcd {etcd.version} gRPC"
-        for name, workload in workloads.items():
-            servers = {
-                **clusters,
-                http: Server(etcd.leader, etcd.pids),
-                grpc: Server(etcd.leader, etcd.pids, partial(grpc_load.run, method=workload.method)),
-            }
-            ours = {server: made.workload(name, COMPARISON[name]) for server, made in tables.items()}
-            requests = {**ours, http: cycle(workload.http), grpc: cycle(workload.messages)}
-            turns = {name: options.connections, f"{name}, 1 connection": 1}
+    with running(dict.fromkeys(results.subjects, ())) as clusters, ExitStack() as stack:
+        tables = _loaded_tables(clusters)
+        folder = stack.enter_context(tempfile.TemporaryDirectory(prefix="trizone-bench-"))
+        etcds = [
+            stack.enter_context(started_etcd(executable, Path(folder, mode), is_deployed=mode == "deployed"))
+            for mode in options.modes
+        ]
+        for etcd in etcds:
+            puts = all_of(etcd_workloads(etcd.token)["put 1 KB"].http)
+            if uvloop.run(run(etcd.gateway, puts, LOAD_CONNECTIONS, tls=etcd.tls("http/1.1"))).errors:
+                sys.exit("etcd did not take all items.")
+        for workload in ("put 1 KB", "get strong"):
+            servers = _checked(clusters, workload)
+            requests = {name: made.workload(workload, COMPARISON[workload]) for name, made in tables.items()}
+            for etcd in etcds:
+                for name, server, sent in _etcd_clients(etcd, workload):
+                    servers[name], requests[name] = server, cycle(sent)
+            turns = {workload: options.connections, f"{workload}, 1 connection": 1}
             _measure_in_turns(results, servers, requests, turns, options)
     return results
 
 
+def _etcd_clients(etcd: Etcd, name: str) -> Iterator[tuple[str, Server, list[bytes]]]:
+    """Yield for each of etcd's protocols its name in the results, its server, and the requests of this workload."""
+    workload, suffix = etcd_workloads(etcd.token)[name], " deployed" if etcd.token else ""
+    http = partial(run, tls=etcd.tls("http/1.1"))
+    yield f"etcd {etcd.version} HTTP{suffix}", Server(etcd.gateway, etcd.pids, http), workload.http
+    grpc = partial(grpc_load.run, method=workload.method, tls=etcd.tls("h2"), token=etcd.token)
+    yield f"etcd {etcd.version} gRPC{suffix}", Server(etcd.grpc, etcd.pids, grpc), workload.messages
+
+
 def partitions(options: argparse.Namespace) -> Results:
     """Puts and gets on a table of 100 partitions, and on a table of one."""
-    counts = {"100 partitions": 100, "1 partition": 1}
-    results = Results("requests a second", ("100 partitions",))
-    with running({name: ["--set", f"partitions_per_table={count}"] for name, count in counts.items()}) as servers:
+    counts = {f"{MANY_PARTITIONS} partitions": MANY_PARTITIONS, "1 partition": 1}
+    results = Results("requests a second", (f"{MANY_PARTITIONS} partitions",))
+    with running({name: with_partitions(count) for name, count in counts.items()}) as servers:
         compare(results, servers, ("put 1 KB", "get strong"), options)
     return results
 
@@ -175,7 +184,13 @@ def compare(
             indexes = [(table, index) for index in TABLE_WORKLOADS[table].indexes]
         else:
             requests = {name: made.workload(workload, COMPARISON[workload]) for name, made in tables.items()}
-        _measure_in_turns(results, servers, requests, turns, options, indexes)
+        _measure_in_turns(results, _checked(servers, workload), requests, turns, options, indexes)
+
+
+def _checked(servers: Mapping[str, Server], workload: str) -> dict[str, Server]:
+    """Return these servers of DynamoDB's API with a load that checks the workload's answers."""
+    accept = ANSWER_CHECKS.get(COMPARISON[workload]) if workload in COMPARISON else None
+    return {name: server._replace(load=partial(run, accept=accept)) for name, server in servers.items()}
 
 
 def _loaded_tables(servers: Mapping[str, Server]) -> dict[str, Requests]:

@@ -1,7 +1,7 @@
 """Measures this version, and writes the tables of the README, performance.md and sizing.md. It needs Linux.
 
-make figures                         # all sections, on an idle machine; under half an hour on two cores
-make figures ARGS="--only failover"  # repeats a section of the recorded run
+make figures                         # all sections, on an idle machine; about 40 minutes on two cores
+make figures ARGS="--only failover"  # measures one section again, and keeps the others
 make figures ARGS=--render           # only writes the tables, from bench/results/figures.json
 
 It exits with 1 if a section that it ran has no figures. The pages then say so in that section's place.
@@ -18,7 +18,7 @@ from pathlib import Path
 from bench.figures.machine import current_setup, current_stamp
 from bench.figures.pages import problem_of, write_pages
 from bench.figures.record import RESULTS, Record, read_record, write_record
-from bench.figures.running import SECTIONS, differences, run_sections
+from bench.figures.running import SECTIONS, run_sections
 from bench.figures.sizes import FULL, TINY
 from bench.harness.server import exiting_on_sigterm
 from bench.pairs import ROOT
@@ -44,18 +44,15 @@ def _folder(options: argparse.Namespace, parser: argparse.ArgumentParser) -> Pat
     return Path(options.out or tempfile.mkdtemp(prefix="trizone-figures-"))
 
 
-def _measure(path: Path, options: argparse.Namespace, parser: argparse.ArgumentParser) -> Record:
+def _measure(path: Path, options: argparse.Namespace) -> Record:
     size = TINY if options.tiny else FULL
     setup = current_setup(replace(size, rounds=options.rounds or size.rounds))
-    is_repeat = options.only and path.exists()
-    if is_repeat and (changed := differences(read_record(path).setup, setup)):
-        parser.error(f"the recorded run differs in {', '.join(changed)}: measure all sections, or use --out")
     stamp = current_stamp()
     if stamp.was_busy:
         print("Other programs are running, so the pages will call these figures provisional.", flush=True)
-    if not is_repeat:
-        write_record(path, Record(setup, stamp))
-    return run_sections(path, options.only or list(SECTIONS), stamp)
+    if not (options.only and path.exists()):
+        write_record(path, Record())
+    return run_sections(path, options.only or list(SECTIONS), setup, stamp)
 
 
 def _report(record: Record, names: list[str]) -> int:
@@ -81,7 +78,7 @@ def main() -> int:
         return 0
     if sys.platform != "linux":
         parser.error("measuring needs Linux")
-    record = _measure(path, options, parser)
+    record = _measure(path, options)
     write_pages(record, ROOT, folder)
     status = _report(record, options.only or list(SECTIONS))
     print(f"The results and pages are in {folder}.")

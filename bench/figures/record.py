@@ -18,7 +18,7 @@ class UnavailableError(Exception):
 
 @dataclass(frozen=True)
 class Setup:
-    """What all sections of a file have in common."""
+    """The version, the machine and the sizes with which a section was measured."""
 
     version: str
     cores: int
@@ -60,6 +60,7 @@ class Figures:
 class Section:
     """The outcome of one section. If it has a `problem`, it has no figures."""
 
+    setup: Setup
     stamp: Stamp
     seconds: float = 0.0
     figures: Figures = field(default_factory=Figures)
@@ -68,10 +69,8 @@ class Section:
 
 @dataclass
 class Record:
-    """A run, which began at `stamp`. A section with another stamp was repeated later."""
+    """The latest outcome of each section. Those of one call have the same setup and stamp."""
 
-    setup: Setup
-    stamp: Stamp
     sections: dict[str, Section] = field(default_factory=dict)
 
 

@@ -10,15 +10,18 @@ from bench import peers
 from bench.figures.record import Figures, UnavailableError
 from bench.figures.sizes import Size
 from bench.harness import etcd, peer_servers
-from bench.harness.modes import MODES
+from bench.harness.modes import MANY_PARTITIONS, MODES, with_partitions
+from bench.harness.requests import BATCH_GET_KEYS
 from bench.harness.results import Results
 
 GET, PUT = "get strong", "put 1 KB"
 READS = (GET, "query of 20", "nested: scan, range filter")
 WRITES = (PUT, "batch of 25", "transact 2", peers.INDEXED)
 COMPARED = (*READS, *WRITES)
-OWN = ("get eventual", *READS, "update ADD", *WRITES)
+OTHER_GETS = ("get projected", *(f"batch get {count}" for count in BATCH_GET_KEYS))
+OWN = ("get eventual", *OTHER_GETS, *READS, "update ADD", *WRITES)
 """Heavy writes come last, so that the upkeep which they leave behind does not count for lighter requests."""
+ON_MANY_PARTITIONS = (GET, *OTHER_GETS, "query of 20", PUT, "transact 2")
 EMULATORS = {"dynalite memory": "dynalite@", "roto memory": "roto-aws=="}
 """With the prefix of each one's pinned package."""
 
@@ -35,6 +38,16 @@ def measure_requests(size: Size) -> Figures:
     return figures
 
 
+def measure_partitions(size: Size) -> Figures:
+    """Measure rate and CPU in the deployed mode, on a table of many partitions."""
+    results = Results("", ())
+    with peers.running({peers.OURS_DEPLOYED: with_partitions(MANY_PARTITIONS)}) as servers:
+        peers.compare(results, servers, ON_MANY_PARTITIONS, _options(size))
+    figures = Figures(notes=results.warnings)
+    _add_costs(figures, results, "")
+    return figures
+
+
 def measure_etcd(size: Size) -> Figures:
     """Measure the rates of both modes and of etcd, by server."""
     if size.is_tiny and not etcd.installed_program():
@@ -42,8 +55,8 @@ def measure_etcd(size: Size) -> Figures:
     try:
         etcd.program()
     except (SystemExit, subprocess.CalledProcessError) as error:
-        raise UnavailableError("etcd is not on the PATH, and micromamba could not install it") from error
-    results = peers.beside_etcd(_options(size))
+        raise UnavailableError("Go is missing, or could not build etcd") from error
+    results = peers.beside_etcd(_options(size, seconds=size.headline_s))
     return Figures(results.rounds, results.warnings)
 
 
@@ -55,7 +68,8 @@ def measure_emulators(size: Size) -> Figures:
         peer_servers.install()
     except (OSError, subprocess.CalledProcessError) as error:
         raise UnavailableError("pip or npm could not install the emulators") from error
-    results = peers.rates(_options(size, modes=["default"], peers=list(EMULATORS), workloads=COMPARED))
+    options = _options(size, modes=["default"], peers=list(EMULATORS), workloads=COMPARED, seconds=size.headline_s)
+    results = peers.rates(options)
     rounds = {
         row: {_with_version(server): rates for server, rates in found.items()} for row, found in results.rounds.items()
     }

@@ -5,7 +5,6 @@ from __future__ import annotations
 import time
 import traceback
 from collections.abc import Callable, Sequence
-from dataclasses import asdict
 from pathlib import Path
 
 from bench.figures import cluster_sections, request_sections
@@ -14,6 +13,7 @@ from bench.figures.sizes import Size, constants_for
 
 SECTIONS: dict[str, Callable[[Size], Figures]] = {
     "requests": request_sections.measure_requests,
+    "partitions": request_sections.measure_partitions,
     "etcd": request_sections.measure_etcd,
     "emulators": request_sections.measure_emulators,
     "background": cluster_sections.measure_background,
@@ -26,28 +26,23 @@ FAILED = "it failed"
 """The error itself is only printed, since it may contain paths."""
 
 
-def differences(recorded: Setup, current: Setup) -> list[str]:
-    """Return what keeps a section of the `current` setup out of a recorded run."""
-    return [name for name, value in asdict(recorded).items() if value != asdict(current)[name]]
-
-
-def run_sections(path: Path, names: Sequence[str], stamp: Stamp) -> Record:
+def run_sections(path: Path, names: Sequence[str], setup: Setup, stamp: Stamp) -> Record:
     """Measure these sections, and replace them in the results file."""
     record = read_record(path)
     for name in names:
         print(f"\n== {name}", flush=True)
-        section = _measure(name, record.setup.size, stamp)
+        section = _measure(name, setup, stamp)
         record = read_record(path)
         record.sections[name] = section
         write_record(path, record)
     return record
 
 
-def _measure(name: str, size: Size, stamp: Stamp) -> Section:
+def _measure(name: str, setup: Setup, stamp: Stamp) -> Section:
     began, figures, problem = time.monotonic(), Figures(), ""
     try:
-        with constants_for(size):
-            figures = SECTIONS[name](size)
+        with constants_for(setup.size):
+            figures = SECTIONS[name](setup.size)
     except UnavailableError as error:
         problem = str(error)
     except (Exception, SystemExit) as error:
@@ -55,4 +50,4 @@ def _measure(name: str, size: Size, stamp: Stamp) -> Section:
             raise  # SIGTERM; a benchmark that gives up exits with a message
         traceback.print_exc()
         problem = FAILED
-    return Section(stamp, round(time.monotonic() - began, 1), figures, problem)
+    return Section(setup, stamp, round(time.monotonic() - began, 1), figures, problem)

@@ -15,6 +15,8 @@ class Size:
     rounds: int
     connections: int
     rate_s: float
+    headline_s: float
+    """The length of the loads that are compared with other servers, which the README quotes."""
     arrivals_per_second: int
     activity_s: float
     job_megabytes: float
@@ -31,6 +33,7 @@ FULL = Size(
     rounds=3,
     connections=64,
     rate_s=1,
+    headline_s=5,
     arrivals_per_second=200,
     activity_s=5,
     job_megabytes=25,
@@ -41,11 +44,12 @@ FULL = Size(
     cold_items=150_000,
     cold_load_s=3,
 )
-"""Chosen so that a run takes under half an hour on two slow cores."""
+"""Chosen so that a run takes about 40 minutes on two slow cores."""
 TINY = Size(
     rounds=1,
     connections=4,
     rate_s=0.05,
+    headline_s=0.05,
     arrivals_per_second=200,
     activity_s=0.2,
     job_megabytes=0.2,

@@ -9,6 +9,7 @@ from typing import NamedTuple
 from bench.figures.record import Figures
 from bench.figures.rounding import Better, cell, ratios
 from bench.figures.sizes import Size
+from bench.harness.modes import MANY_PARTITIONS
 from bench.harness.results import markdown_table
 
 OURS, OURS_DEPLOYED = "trizone", "trizone deployed"
@@ -22,6 +23,10 @@ SINGLE_CLIENT = {
 REQUESTS = {
     GET: "consistent get",
     "get eventual": "eventually consistent get",
+    "get projected": "get with projection and capacity",
+    "batch get 1": "batch get of one key",
+    "batch get 20": "batch get of 20 keys",
+    "batch get 100": "batch get of 100 keys",
     "query of 20": "query of 20 small items",
     "nested: scan, range filter": "filtered scan of nested items",
     PUT: "put",
@@ -58,6 +63,16 @@ def requests(figures: Figures, size: Size) -> Table:
     return Table(caption, _grid(figures, "request", REQUESTS, columns))
 
 
+def partitions(figures: Figures, size: Size) -> Table:
+    """Return the rate and CPU of requests to a deployed table of many partitions."""
+    columns = [Column("deployed rate", "a second", Better.HIGHER), Column("deployed cpu_us", "CPU µs")]
+    caption = (
+        f"Deployed, on a table of {MANY_PARTITIONS} partitions, for {size.rate_s:g} s"
+        f" on {size.connections} connections:"
+    )
+    return Table(caption, _grid(figures, "request", REQUESTS, columns))
+
+
 def single_client(figures: Figures, _size: Size) -> Table:
     """Return the latency that one client sees."""
     columns = [Column(f"{mode} {name}_ms", f"{mode}, {name} ms") for mode in MODES for name in ("p50", "p99")]
@@ -65,7 +80,7 @@ def single_client(figures: Figures, _size: Size) -> Table:
     return Table(caption, _grid(figures, "request", SINGLE_CLIENT, columns))
 
 
-def comparison(figures: Figures, _size: Size) -> Table:
+def comparison(figures: Figures, size: Size) -> Table:
     """Return our rates as multiples of the other servers'."""
     pairs = _pairs(figures)
     rows = {
@@ -73,14 +88,15 @@ def comparison(figures: Figures, _size: Size) -> Table:
         for row, title in (REQUESTS | SINGLE_CLIENT).items()
         if (found := figures.rounds.get(row))
     }
-    return Table("Trizone's requests a second, as multiples of theirs:", markdown_table("request", pairs, rows))
+    caption = f"Trizone's requests a second, as multiples of theirs, in loads of {size.headline_s:g} s:"
+    return Table(caption, markdown_table("request", pairs, rows))
 
 
 def headline_rows(figures: Figures) -> dict[str, list[str]]:
     """Return the README's cells for each other server: gets, puts, and the request with our worst median."""
     rows = {}
     for title, (ours, other) in _pairs(figures).items():
-        if other.endswith("HTTP"):  # etcd's gateway is not how its clients reach it
+        if "HTTP" in other:  # etcd's gateway is not how its clients reach it
             continue
         found = {row: ratios(rates[ours], rates[other]) for row, rates in figures.rounds.items()}
         medians = {row: statistics.median(each) for row, each in found.items() if each}
@@ -151,12 +167,15 @@ def cold(figures: Figures, size: Size) -> Table:
 
 
 def _pairs(figures: Figures) -> dict[str, tuple[str, str]]:
-    """Return each of our modes with each other server, by the comparison's title."""
+    """Return each of our modes with each other server, in the same mode if it has that, by the comparison's title."""
     servers = figures.rounds[GET]
-    others = [name for name in servers if name not in (OURS, OURS_DEPLOYED)]
+    others = [name for name in servers if name != OURS and not name.endswith(" deployed")]
     pairs = {other: (OURS, other) for other in others}
-    if OURS_DEPLOYED in servers:
-        pairs |= {f"{other}, Trizone deployed": (OURS_DEPLOYED, other) for other in others}
+    for other in others if OURS_DEPLOYED in servers else ():
+        if (deployed := f"{other} deployed") in servers:
+            pairs[f"{other}, both deployed"] = (OURS_DEPLOYED, deployed)
+        else:
+            pairs[f"{other}, Trizone deployed"] = (OURS_DEPLOYED, other)
     return pairs
 
 

@@ -7,6 +7,7 @@ It knows just enough of HTTP/2 (RFC 9113) for unary calls on one connection.
 from __future__ import annotations
 
 import asyncio
+import ssl
 import struct
 import time
 from collections.abc import Callable
@@ -26,10 +27,10 @@ def _frame(kind: int, flags: int, stream: int, payload: bytes = b"") -> bytes:
     return _HEAD.pack(0, len(payload), kind, flags, stream) + payload
 
 
-def _header_block(method: str) -> bytes:
+def _header_block(method: str, scheme: str, token: str) -> bytes:
     """Encode a call's headers as literals (RFC 7541, 6.2.2). Each name and value must have under 127 bytes."""
-    headers = {":method": "POST", ":scheme": "http", ":path": method, ":authority": "localhost"}
-    headers |= {"content-type": "application/grpc", "te": "trailers"}
+    headers = {":method": "POST", ":scheme": scheme, ":path": method, ":authority": "localhost"}
+    headers |= {"content-type": "application/grpc", "te": "trailers"} | ({"token": token} if token else {})
     return b"".join(
         b"\0%c%b%c%b" % (len(name), name.encode(), len(value), value.encode()) for name, value in headers.items()
     )
@@ -38,10 +39,10 @@ def _header_block(method: str) -> bytes:
 class _Calls(asyncio.Protocol):
     """Keeps `concurrency` calls in flight. A call has succeeded if its reply has a message: an error has none."""
 
-    def __init__(self, method: str, next_message: Callable[[], bytes | None], concurrency: int) -> None:
+    def __init__(self, headers: bytes, next_message: Callable[[], bytes | None], concurrency: int) -> None:
         self.measured = Measured()
         self.done: asyncio.Future[None] = asyncio.get_running_loop().create_future()
-        self._headers = _header_block(method)
+        self._headers = headers
         self._next_message = next_message
         self._concurrency = concurrency
         self._message = next_message()
@@ -107,11 +108,23 @@ class _Calls(asyncio.Protocol):
             self._transport.close()
 
 
-async def run(endpoint: str, next_message: Callable[[], bytes | None], concurrency: int, *, method: str) -> Measured:
-    """Call `method` with each message, of under 16 KB, until `next_message` gives None."""
-    address, calls = urlsplit(endpoint), _Calls(method, next_message, concurrency)
+async def run(
+    endpoint: str,
+    next_message: Callable[[], bytes | None],
+    concurrency: int,
+    *,
+    method: str,
+    tls: ssl.SSLContext | None = None,
+    token: str = "",
+) -> Measured:
+    """Call `method` with each message, of under 16 KB, until `next_message` gives None.
+
+    `tls` must offer the protocol h2. The `token` goes into the metadata, where etcd looks for it.
+    """
+    address, loop = urlsplit(endpoint), asyncio.get_running_loop()
+    calls = _Calls(_header_block(method, address.scheme, token), next_message, concurrency)
     started = time.perf_counter()
-    await asyncio.get_running_loop().create_connection(lambda: calls, address.hostname or "", address.port or 80)
+    await loop.create_connection(lambda: calls, address.hostname or "", address.port or 80, ssl=tls)
     await calls.done
     calls.measured.seconds = time.perf_counter() - started
     return calls.measured

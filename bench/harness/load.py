@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import argparse
 import asyncio
+import ssl
 import time
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
@@ -100,17 +101,20 @@ async def run(
     next_request: Callable[[], bytes | None],
     connections: int,
     accept: Callable[[bytes], bool] | None = None,
+    *,
+    tls: ssl.SSLContext | None = None,
 ) -> Measured:
     """Send what `next_request` gives until it gives None to every connection. `accept` checks an answer's body.
 
-    With TLS, the run begins after all handshakes, which would otherwise take much of a short one.
+    With TLS, the run begins after all handshakes, which would otherwise take much of a short one. `tls` is for
+    servers that `access_to` does not know.
     """
     loop = asyncio.get_running_loop()
     measured = Measured()
     address = urlsplit(endpoint)
     ends = [loop.create_future() for _ in range(connections)]
     started = time.perf_counter()
-    tls = access.tls if (access := access_to(endpoint)) else None
+    tls = access.tls if (access := access_to(endpoint)) else tls
     waiting = []
     for end in ends:
         make = partial(_Connection, next_request, measured, end, accept)
@@ -128,7 +132,7 @@ async def run(
 
 
 def counts(text: str) -> list[int]:
-    """Parse the option --connections: positive numbers with commas between them."""
+    """Parse an option such as --connections: positive numbers with commas between them."""
     numbers = [int(each) for each in text.split(",")]
     if min(numbers) < 1:
         raise argparse.ArgumentTypeError("each number must be above 0")

@@ -20,6 +20,7 @@ from bench.harness.server import started_cluster
 from trizone.cluster.security.signing import SigningKey
 
 DEPLOYED = ("--tls", "--auth", "enforce", "--leaders", "spread")
+MANY_PARTITIONS = 100
 ACCESS_KEY = "TRIZBENCHMARKUSER001"
 ACTIONS = (
     *("GetItem", "BatchGetItem", "Query", "Scan", "ConditionCheckItem"),
@@ -50,6 +51,11 @@ def deployed_cluster(arguments: Sequence[str], source: Path | None = None) -> It
 
 
 MODES = {"default": started_cluster, "deployed": deployed_cluster}
+
+
+def with_partitions(count: int) -> list[str]:
+    """Return the flags of `trizone up` that give each new table this many partitions."""
+    return ["--set", f"partitions_per_table={count}"]
 
 
 def add_modes(parser: argparse.ArgumentParser, default: Sequence[str] = tuple(MODES)) -> None:

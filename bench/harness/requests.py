@@ -7,6 +7,7 @@ import random
 import secrets
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
+from functools import partial
 from itertools import cycle
 from typing import Any, TypeAlias
 from urllib.parse import urlsplit
@@ -21,6 +22,7 @@ QUERY_PARTITIONS = 100
 QUERY_ITEMS = 20
 QUERY_ITEM_BYTES = 200
 PREPARED = 2_000
+BATCH_GET_KEYS = (1, 20, 100)
 AUTHORIZATION = (
     "AWS4-HMAC-SHA256 Credential=bench/20260101/us-east-1/dynamodb/aws4_request, SignedHeaders=host, Signature=0"
 )
@@ -123,6 +125,20 @@ class Requests:
     def _get_eventual(self, dice: random.Random) -> bytes:
         return self._bytes("GetItem", Key=key_of(dice.randrange(ITEMS)))
 
+    def _get_projected(self, dice: random.Random) -> bytes:
+        return self._bytes(
+            "GetItem",
+            Key=key_of(dice.randrange(ITEMS)),
+            ConsistentRead=True,
+            ProjectionExpression="pk, #data",
+            ExpressionAttributeNames={"#data": "data"},
+            ReturnConsumedCapacity="TOTAL",
+        )
+
+    def _batch_get(self, dice: random.Random, count: int) -> bytes:
+        keys = [key_of(number) for number in dice.sample(range(ITEMS), min(count, ITEMS))]
+        return self.raw("BatchGetItem", {"RequestItems": {self.table: {"Keys": keys, "ConsistentRead": True}}})
+
     def _query(self, dice: random.Random) -> bytes:
         return self._bytes(
             "Query",
@@ -137,5 +153,23 @@ WORKLOADS: dict[str, Make] = {
     "put 1 KB": Requests._put,
     "get strong": Requests._get_strong,
     "get eventual": Requests._get_eventual,
+    "get projected": Requests._get_projected,
+    **{f"batch get {count}": partial(Requests._batch_get, count=count) for count in BATCH_GET_KEYS},
     "query of 20": Requests._query,
 }
+
+
+def _has_items(answer: bytes, count: int) -> bool:
+    return answer.count(b'"sk"') == min(count, ITEMS) and b'"Keys"' not in answer
+
+
+def _is_projected(answer: bytes) -> bool:
+    return b'"pk"' in answer and b'"sk"' not in answer and b'"CapacityUnits"' in answer
+
+
+ANSWER_CHECKS: dict[Make, Callable[[bytes], bool]] = {
+    WORKLOADS["get strong"]: partial(_has_items, count=1),
+    WORKLOADS["get projected"]: _is_projected,
+    **{WORKLOADS[f"batch get {count}"]: partial(_has_items, count=count) for count in BATCH_GET_KEYS},
+}
+"""A missing item and an unprocessed key also have the status 200. Parsing the answers would take too much CPU."""

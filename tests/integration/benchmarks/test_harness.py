@@ -7,8 +7,10 @@ import json
 import shutil
 import signal
 import sys
+import uuid
 from argparse import Namespace
 from collections import Counter
+from functools import partial
 from importlib import import_module
 from itertools import islice
 from pathlib import Path
@@ -21,15 +23,15 @@ import pytest
 import uvloop
 
 from bench import sick_nodes
-from bench.__main__ import ALL, bench
+from bench.__main__ import ALL, bench, measure
 from bench.application import application_test
 from bench.comparison import COMPARISON, INDEX_KEYS, TABLE_WORKLOADS
 from bench.expressions import EXPRESSIONS
-from bench.harness import grpc_load, requests
-from bench.harness.calls import call
+from bench.harness import etcd, grpc_load, requests
+from bench.harness.calls import call, prepare
 from bench.harness.load import Measured, all_of, run
 from bench.harness.pytest_runs import pytest_milliseconds
-from bench.harness.requests import WORKLOADS, http_request
+from bench.harness.requests import ANSWER_CHECKS, WORKLOADS, Requests, http_request
 from bench.harness.results import Results
 from bench.lag import row
 from bench.peers import INDEXED, beside_etcd, compare, running
@@ -139,14 +141,52 @@ async def test_the_grpc_client_delivers_every_message_and_counts_errors() -> Non
     assert (len(measured.latencies), measured.errors, sorted(received)) == (200, 1, sorted(messages))
 
 
-@pytest.mark.slow
-@pytest.mark.skipif(not shutil.which("etcd"), reason="put etcd on the PATH")
-def test_etcd_is_measured_through_both_protocols(monkeypatch: pytest.MonkeyPatch) -> None:
+@pytest.fixture
+def etcd_program(monkeypatch: pytest.MonkeyPatch) -> str:
+    """The etcd that the benchmarks have built, or else any other, since a build takes minutes."""
+    found = etcd.installed_program() or shutil.which("etcd") or pytest.skip("put etcd on the PATH")
+    monkeypatch.setattr("bench.peers.program", lambda: found)
     monkeypatch.setattr(requests, "ITEMS", 20)
+    return found
+
+
+@pytest.mark.slow
+@pytest.mark.usefixtures("etcd_program")
+def test_etcd_is_measured_through_both_protocols_in_both_modes(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(requests, "QUERY_PARTITIONS", 1)
+    monkeypatch.setattr("bench.peers.WARM_UP_S", 0.01)
     results = beside_etcd(Namespace(modes=["default", "deployed"], connections=4, rounds=1, seconds=0.1))
-    assert [each["errors"] for each in results.details] == [0] * 16
+    assert [each["errors"] for each in results.details] == [0] * 24
     assert all(rate > 0 for found in results.rounds.values() for (rate,) in found.values())
+
+
+@pytest.mark.slow
+def test_a_deployed_etcd_takes_only_calls_with_its_token(etcd_program: str, tmp_path: Path) -> None:
+    with etcd.started_etcd(etcd_program, tmp_path, is_deployed=True) as server:
+        for token, errors in ((server.token, 0), ("", 20)):
+            puts = etcd.etcd_workloads(token)["put 1 KB"]
+            calls = partial(grpc_load.run, method=puts.method, tls=server.tls("h2"), token=token)
+            assert uvloop.run(calls(server.grpc, all_of(puts.messages), 2)).errors == errors
+
+
+@pytest.mark.parametrize("name", [name for name, make in WORKLOADS.items() if make in ANSWER_CHECKS])
+async def test_a_read_that_finds_nothing_is_an_error(name: str, trizone: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(requests, "PREPARED", 1)
+    monkeypatch.setattr("bench.__main__.WARM_UP_S", 0)
+    made = Requests(trizone, f"empty-{uuid.uuid4()}")
+    prepare(trizone, made.table)
+    measured, _ = await measure(made, name, 1, 0, [])
+    unchecked = await run(trizone, all_of([next(made.workload(name, WORKLOADS[name]))]), 1)
+    call(trizone, "DeleteTable", {"TableName": made.table})
+    assert (measured.errors, measured.latencies, unchecked.errors) == (1, [], 0)
+
+
+def test_unprocessed_keys_and_an_ignored_projection_are_errors() -> None:
+    key = requests.key_of(0)
+    unprocessed = {"Responses": {"t": []}, "UnprocessedKeys": {"t": {"Keys": [key]}}}
+    whole = {"Item": key, "ConsumedCapacity": {"CapacityUnits": 1}}
+    for name, answer in (("batch get 1", unprocessed), ("get projected", whole)):
+        assert not ANSWER_CHECKS[WORKLOADS[name]](json.dumps(answer).encode())
 
 
 def test_the_application_test_makes_its_requests_and_leaves_no_table(trizone_client: Any) -> None:

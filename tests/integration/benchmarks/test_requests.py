@@ -34,9 +34,9 @@ def test_messages_are_timed_on_both_transports(output_of):
 @pytest.mark.slow
 def test_make_bench_measures_a_cluster_of_its_own(output_of):
     tables = output_of("bench.__main__ --connections 1 --seconds 0.05", WARM_UP_S=0).strip().split("\n\n")
-    for mode, table in zip(("default", "deployed"), tables, strict=True):
+    for (mode, count), table in zip((("default", 3), ("deployed", 3), ("deployed", 100)), tables, strict=True):
         title, _, *rows = table.splitlines()
-        assert title == f"{mode} mode"
+        assert title == f"{mode} mode, partitions: {count}"
         assert [(row[:14].strip(), row.split()[-1]) for row in rows] == [(name, "0") for name in WORKLOADS]
 
 
@@ -68,7 +68,8 @@ def test_the_trace_of_a_put_has_every_step(output_of, monkeypatch):
 @pytest.mark.slow
 @pytest.mark.skipif(not HAS_GIT, reason="needs a git clone")
 def test_a_commit_is_compared_in_pairs(output_of):
-    assert re.search(r"new / old .*\nput +\d", output_of(f"bench.pairs HEAD {ONE_PAIR}"))
+    output = output_of(f"bench.pairs HEAD {ONE_PAIR} --partitions 2")
+    assert re.search(r"partitions: 2, connections: 4\nnew / old .*\nput +\d", output)
 
 
 @pytest.mark.slow

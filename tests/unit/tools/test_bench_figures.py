@@ -22,7 +22,7 @@ JOBS = Figures({"backup": {"mb_per_second": [17.9, 12.0, 30.0], "cpu_s_per_gb": 
 
 def block(name, **sections):
     page = f"before\n<!-- figures: {name} -->\nold figures\n<!-- end of figures -->\nafter\n"
-    text = rendered(page, Record(SETUP, STAMP, sections))
+    text = rendered(page, Record(sections))
     assert text.startswith("before\n")
     assert text.endswith("\nafter\n")
     assert "old figures" not in text
@@ -53,7 +53,7 @@ def test_a_cell_has_the_median_and_the_spread():
 
 
 def test_each_column_is_rounded_in_its_own_direction():
-    assert "| backup | 17 (12 to 30) | 41 (39 to 41) |" in block("jobs", jobs=Section(STAMP, figures=JOBS))
+    assert "| backup | 17 (12 to 30) | 41 (39 to 41) |" in block("jobs", jobs=Section(SETUP, STAMP, figures=JOBS))
 
 
 def test_ratios_are_formed_within_a_round_and_the_readme_shows_the_worst():
@@ -63,7 +63,7 @@ def test_ratios_are_formed_within_a_round_and_the_readme_shows_the_worst():
         "batch of 25": {"trizone": [1, 1, 1], "other": [3, 3, 3]},
         "transact 2": {"trizone": [5, 5, 5], "other": [0, 0, 0]},
     }
-    section = Section(STAMP, figures=Figures(rates))
+    section = Section(SETUP, STAMP, figures=Figures(rates))
     assert "| transaction of two puts | – |" in block("emulators", emulators=section)
     headline = block("headline", emulators=section)
     assert "| other | 9.0 (0.50 to 10) | 0.99 (0.99 to 0.99) | 0.33 (0.33 to 0.33): batch of 25 puts |" in headline
@@ -74,19 +74,37 @@ def test_failed_requests_stand_below_their_table():
     figures = Figures(JOBS.rounds)
     figures.note_failures("backup", 3)
     figures.note_failures("export", 0)
-    text = block("jobs", jobs=Section(STAMP, figures=figures))
+    text = block("jobs", jobs=Section(SETUP, STAMP, figures=figures))
     assert "backup: 3 requests" in text
     assert "export" not in text
 
 
-def test_the_method_names_a_repeated_section_and_a_busy_machine():
-    whole = block("method", jobs=Section(STAMP))
-    assert "Trizone 1.2.3, measured on 2030-01-02 at commit `aaaaaaaa`" in whole
-    assert "separately" not in whole
+def test_the_method_names_the_commit_and_machine_of_each_section_and_a_busy_machine():
+    first = Section(SETUP, STAMP)
+    whole = block("method", jobs=first, cold=first)
+    assert "These figures are of Trizone 1.2.3, measured on 2030-01-02 at commit `aaaaaaaa`" in whole
     assert "provisional" not in whole
-    mixed = block("method", jobs=Section(STAMP), data=Section(replace(LATER, was_busy=True)))
-    assert "`data` was measured separately, on 2030-01-09 at commit `bbbbbbbb`" in mixed
-    assert "provisional" in mixed
+    later = Section(replace(SETUP, version="1.3.0", processor="New CPU"), replace(LATER, was_busy=True))
+    _, old, new = block("method", jobs=first, data=later, cold=first).split("The figures of ")
+    assert old.startswith("`jobs` and `cold` are of Trizone 1.2.3, measured on 2030-01-02 at commit `aaaaaaaa`")
+    assert new.startswith("`data` are of Trizone 1.3.0, measured on 2030-01-09 at commit `bbbbbbbb`")
+    assert "Some CPU" in old
+    assert "New CPU" in new
+    assert "provisional" in new
+
+
+def test_the_readme_compares_like_modes_and_explains_its_brackets():
+    rates = {"trizone": [12], "trizone deployed": [6], "etcd gRPC": [4], "etcd gRPC deployed": [3]}
+    rates |= {"etcd HTTP": [1], "etcd HTTP deployed": [1]}
+    etcd = Section(SETUP, STAMP, figures=Figures({"get strong": rates, "put 1 KB": rates}))
+    headline = block("headline", etcd=etcd)
+    assert "| etcd gRPC | 3.0 | 3.0 | 3.0: consistent get | | etcd gRPC, both deployed | 2.0 | 2.0 |" in headline
+    assert "HTTP" not in headline
+    assert "For etcd, each figure is the median of 3 rounds of 5 s, with the lowest and highest in brackets" in headline
+    shorter = replace(etcd, setup=replace(SETUP, size=replace(FULL, headline_s=1)))
+    assert "For the emulators, each figure is the median of 3 rounds of 1 s" in block(
+        "headline", etcd=etcd, emulators=shorter
+    )
 
 
 @pytest.fixture
@@ -123,8 +141,9 @@ def test_a_section_without_figures_says_why_and_the_others_go_on(run, tmp_path):
 
 def test_a_repeat_keeps_the_other_sections_and_a_new_run_does_not(run, tmp_path):
     run(jobs=lambda _: JOBS, background=raising(OSError()))
-    assert run("--only", "background", background=lambda _: JOBS) == 0
-    assert [each.figures for each in read_record(tmp_path / RESULTS).sections.values()] == [JOBS, JOBS]
+    assert run("--only", "background", "--rounds=7", background=lambda _: JOBS) == 0
+    sections = read_record(tmp_path / RESULTS).sections.values()
+    assert [(each.figures, each.setup.size.rounds) for each in sections] == [(JOBS, 3), (JOBS, 7)]
     with pytest.raises(SystemExit):
         run(background=lambda _: JOBS, data=raising(SystemExit(1)), jobs=lambda _: JOBS)  # as on SIGTERM
     assert list(read_record(tmp_path / RESULTS).sections) == ["background"]
@@ -133,7 +152,6 @@ def test_a_repeat_keeps_the_other_sections_and_a_new_run_does_not(run, tmp_path)
 @pytest.mark.parametrize(
     ("arguments", "message"),
     [
-        (["--only", "jobs", "--rounds=7"], "differs in size"),
         (["--rounds=0"], "above 0"),
         (["--tiny", f"--out={ROOT}"], "does not write to the docs"),
         (["--render", "--out=no-such-folder"], "measure first"),
