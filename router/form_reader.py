@@ -17,10 +17,12 @@ if TYPE_CHECKING:
     from trizone.router.access.guard import Guard
     from trizone.router.core.principal import Principal
 
-FORMS_BYTES_MAX: Final = 4 << 20
+TEXT_BYTES_MAX: Final = 8 << 10
+"""A request with a longer form is left to the operation."""
+FORMS_BYTES_MAX: Final = 16 << 20
 """All of an operation's forms are forgotten once they take about this much memory."""
-FORM_BYTES: Final = 1 << 10
-"""The memory of a form besides its text."""
+FORM_BYTES, BYTES_PER_TEXT_BYTE = 2 << 10, 16
+"""An upper bound on a form's memory: a fixed part, and one for its text and the decoded JSON."""
 
 
 class KnownForm(msgspec.Struct, eq=False):
@@ -55,7 +57,7 @@ class FormReader:
 
         The catalog is consulted once for each form and `turn`, so pass a new number whenever it may have changed.
         """
-        if b"origin" in request.headers or request.method != b"POST":
+        if b"origin" in request.headers or request.method != b"POST" or request.is_abandoned:
             return None
         body = orjson.loads(request.body)
         known = self._forms.get(text := self._text_of(body))
@@ -74,16 +76,23 @@ class FormReader:
         if known is not None and all(map(self._is_current, known.form.sources)):
             known.turn = turn
             return known
-        if self._guard is not None and not self._guard.is_authentic(request, self._operation):
+        if len(text) > TEXT_BYTES_MAX or not (
+            self._guard is None or self._guard.is_authentic(request, self._operation)
+        ):
             return None
         self._operation.shape.validate(body)  # it drops null and unknown members, which later requests would keep
         form = self._new_form(body, self._context)
         may_group = self._text_of(body) == text and all(map(_may_group, form.sources))
-        self._bytes += FORM_BYTES + len(text)
-        if self._bytes > FORMS_BYTES_MAX:
-            self._forms, self._bytes = {}, 0
-        known = self._forms[text] = KnownForm(form, self._operation.name, body.get("TableName", ""), may_group, turn)
+        known = KnownForm(form, self._operation.name, body.get("TableName", ""), may_group, turn)
+        self._remember(text, known)
         return known
+
+    def _remember(self, text: bytes, known: KnownForm) -> None:
+        size = FORM_BYTES + BYTES_PER_TEXT_BYTE * len(text)
+        if self._bytes + size > FORMS_BYTES_MAX:
+            self._forms, self._bytes = {}, 0
+        self._bytes += size
+        self._forms[bytes(memoryview(text))] = known  # a copy, without the spare room of orjson's buffer
 
     def _is_current(self, source: KeySource) -> bool:
         catalog, table = self._context.catalog, source.table

@@ -26,7 +26,7 @@ from trizone.dynamo.backoff import Backoff
 from trizone.storagenode.connections.load import ServingLoad
 from trizone.storagenode.connections.read_pacing import ReadPace
 from trizone.storagenode.core.load_level import NodeJob
-from trizone.storagenode.storage.paging.fetcher import PageFetch, PageFetches
+from trizone.storagenode.storage.paging.fetcher import PageFetch
 
 STREAM_ALLOWANCE_BYTES: Final = 1 << 20
 """Even when the node's backlogs are full, it keeps reading a stream that has less than this queued."""
@@ -65,7 +65,7 @@ class QueuedRequest:
     """Orders a queue. For a read it is the client's request id, which rises with time, so a scan that arrives from its
     previous partition keeps its place."""
     may_run: Callable[[], bool] = _always
-    fetch: PageFetch | PageFetches | None = None
+    fetch: PageFetch | None = None
     """The fetching of the pages that its next step needs."""
     is_removed: bool = False
 

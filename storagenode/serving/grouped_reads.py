@@ -2,6 +2,9 @@
 
 A *run* has the keys for one partition. The node answers the first keys of each run, and *declines* the others without a
 reason: the router sends those alone, so that `dispatch.py` and `reads.py` word every refusal and error.
+
+Only a request with a single run waits for pages. Beside others, a *cold* run is declined, so that it delays no other
+partition, and the router then sends that partition's keys in requests of their own.
 """
 
 from __future__ import annotations
@@ -20,7 +23,7 @@ from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.serving.eventual_reads import EventualReads
 from trizone.storagenode.serving.refusals import note_error
 from trizone.storagenode.storage import layout
-from trizone.storagenode.storage.paging.fetcher import FetchPurpose, PageFetches
+from trizone.storagenode.storage.paging.fetcher import FetchPurpose, PageFetch
 from trizone.storagenode.storage.paging.probe import RowProbe
 from trizone.storagenode.upkeep.stale_items import ItemAccess, StaleItemGuard
 
@@ -57,49 +60,48 @@ class GroupedReads:
         self._space = parts.space
         self._level = parts.level
 
-    def fetch_pages(self, runs: list[Run], responder: Responder, *, at_once: bool) -> PageFetches | None:
-        """Begin to fetch the missing pages of all keys, and return None if there are none.
+    def fetch_pages(self, run: Run, responder: Responder, *, at_once: bool = True) -> PageFetch | None:
+        """Begin to fetch the missing pages of a run, and return None if there are none.
 
         Unless `at_once`, the search for them does not begin in this call.
         """
-        fetches = []
-        for partition, _, keys in runs:
-            if (hosted := self._find(partition)) is not None and hosted.store.pages.checks_due:
-                forecast = partial(_expect, hosted, keys, responder.request.gets.consistent)
-                wake = responder.connection.backlog.wake
-                if fetch := hosted.pages.check(hosted.store, forecast, FetchPurpose.REQUEST, wake, at_once=at_once):
-                    fetches.append(fetch)
-        return PageFetches(fetches) if fetches else None
+        partition, _, keys = run
+        if (hosted := self._find(partition)) is None or not hosted.store.pages.checks_due:
+            return None
+        forecast = partial(_expect, hosted, keys, responder.request.gets.consistent)
+        wake = responder.connection.backlog.wake
+        return hosted.pages.check(hosted.store, forecast, FetchPurpose.REQUEST, wake, at_once=at_once)
 
     def answer(self, runs: list[Run], responder: Responder) -> bool:
         """Reply with the first items of each run, as many as fit and are not throttled. Returns True: it is done."""
-        request = responder.request
-        consistent, projection = request.gets.consistent, request.gets.projection
-        schema = request.table, request.schema_version
+        consistent, projection = responder.request.gets.consistent, responder.request.gets.projection
+        schema = responder.request.table, responder.request.schema_version
         room = GROUP_REPLY_BYTES
         items: list[bytes] = []
         sizes: list[int] = []
-        counts: list[int] = []
-        for partition, epoch, keys in runs:
-            count = 0
-            if room > 0 and (hosted := self._find(partition)) is not None:
-                try:
-                    if self._may_serve(hosted, keys, schema, epoch) and (
-                        self._may_read_latest(hosted, keys)
-                        if consistent
-                        else responder.received_at <= hosted.freshness.serves_until or self._eventual.is_level(hosted)
-                    ):
-                        run_sizes, run_items = hosted.partition.get_each(keys, room, projection, consistent=consistent)
-                        units = list(map(read_units, run_sizes, repeat(consistent)))
-                        count = hosted.meter.reads.admit_first(keys[: len(units)], units)
-                        sizes += run_sizes[:count]
-                        items += run_items[:count]
-                        room -= max(sum(run_sizes), sum(map(len, run_items)))
-                except Exception as error:
-                    note_error(hosted, ReplicaWork.READ, error)
-            counts.append(count)
+        counts, cold = [0] * len(runs), []
+        for at, (partition, epoch, keys) in enumerate(runs):
+            if room <= 0 or (hosted := self._find(partition)) is None:
+                continue
+            try:
+                if hosted.store.pages.checks_due and len(runs) > 1 and (fetch := self.fetch_pages(runs[at], responder)):
+                    fetch.cancel()
+                    cold.append(partition)
+                elif self._may_serve(hosted, keys, schema, epoch) and (
+                    self._may_read_latest(hosted, keys)
+                    if consistent
+                    else responder.received_at <= hosted.freshness.serves_until or self._eventual.is_level(hosted)
+                ):
+                    run_sizes, run_items = hosted.partition.get_each(keys, room, projection, consistent=consistent)
+                    units = list(map(read_units, run_sizes, repeat(consistent)))
+                    count = counts[at] = hosted.meter.reads.admit_first(keys[: len(units)], units)
+                    sizes += run_sizes[:count]
+                    items += run_items[:count]
+                    room -= max(sum(run_sizes), sum(map(len, run_items)))
+            except Exception as error:
+                note_error(hosted, ReplicaWork.READ, error)
         self._level.requests += max(0, len(items) - 1)  # the dispatcher has counted one
-        responder.items(storage_pb2.ItemsReply(items=items, sizes=sizes, counts=counts))
+        responder.items(storage_pb2.ItemsReply(items=items, sizes=sizes, counts=counts, cold=cold))
         return True
 
     def _may_serve(self, hosted: HostedReplica, keys: list[bytes], schema: tuple[int, int], epoch: int) -> bool:

@@ -13,17 +13,14 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import closing
-from functools import lru_cache
 
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo import codec
 from trizone.dynamo.expiry import expires_at, is_expired, needle_of
-from trizone.dynamo.expressions import tree
 from trizone.dynamo.expressions.lazy_item import view_of
-from trizone.dynamo.expressions.projection import projector
+from trizone.dynamo.expressions.projection import projector_of
 from trizone.dynamo.indexes import charged_size
 from trizone.dynamo.table import Table, decode_table, encode_table
-from trizone.dynamo.values import ItemView
 from trizone.replication.messages import Entry
 from trizone.storagenode.state.applying import WriteBatchBuilder, last_delete
 from trizone.storagenode.state.blocks import BlockWrites
@@ -300,7 +297,7 @@ class PartitionMachine:
             if room <= 0:
                 break
         if projection:
-            project = _projector_of(projection)
+            project = projector_of(projection)
             items = [item and project(view_of(item, size)) for size, item in zip(sizes, items, strict=True)]
         return sizes, items
 
@@ -337,17 +334,12 @@ class PartitionMachine:
         return storage_pb2.StatisticsReply(items=applied.items, size=applied.size, local_indexes=indexes)
 
 
-@lru_cache(maxsize=1024)
-def _projector_of(encoded: bytes) -> Callable[[ItemView], bytes]:
-    return projector(tree.decode_projection(encoded))
-
-
 def _read(get: storage_pb2.Get, stored: bytes | None, schema: Table | None) -> storage_pb2.ItemReply:
     """Return the reply for a stored row. With a `schema`, its indexed vectors count by their dimensions."""
     if stored is None:
         return storage_pb2.ItemReply()
     size, whole = codec.opened(get.key, stored)
-    body = _projector_of(get.projection)(view_of(whole, size)) if get.projection else whole
+    body = projector_of(get.projection)(view_of(whole, size)) if get.projection else whole
     reply = storage_pb2.ItemReply(item=body, size=size)
     if schema is not None and schema.vector_indexes:
         reply.charged_size = charged_size(schema, view_of(whole, size), size)

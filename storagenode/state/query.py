@@ -23,7 +23,7 @@ from trizone.dynamo.expressions import tree
 from trizone.dynamo.expressions.condition import holds
 from trizone.dynamo.expressions.lazy_item import view_of
 from trizone.dynamo.expressions.prefilter import prefilter
-from trizone.dynamo.expressions.projection import projector
+from trizone.dynamo.expressions.projection import projector_of
 from trizone.dynamo.indexes import charged_size
 from trizone.dynamo.keys import next_key, row_key
 from trizone.dynamo.table import Table
@@ -86,7 +86,7 @@ class _RowEvaluator:
         self._fetch = request.fetch
         self._count_only = request.count_only
         self._condition = tree.decode_condition(request.filter) if request.filter else None
-        self._project = projector(tree.decode_projection(request.projection)) if request.projection else None
+        self._project = projector_of(request.projection) if request.projection else None
         self._decodes = self._condition is not None or self._project is not None or page.counts_vectors
         self._values: list[AttributeValue] = orjson.loads(request.values) if request.values else []
         self._may_pass = None

@@ -45,6 +45,7 @@ READS_AT_ONCE = 40
 LARGE_ITEM_BYTES = 16 << 10
 """Other requests are served after each larger item is copied out of its reply."""
 
+_NO_EXPRESSIONS = Compiled()
 _PROJECTIONS = ("ProjectionExpression", "AttributesToGet")
 """Not both in one request, even of different tables (ExtendDB, batch_get_item.rs)."""
 
@@ -225,11 +226,11 @@ class _BatchForm:
     def __init__(self, body: dict[str, Any], context: RequestContext) -> None:
         plan(body, context)
         self._body = _without_keys(body)
-        self._compiled = {name: compile_request("GetItem", request) for name, request in body["RequestItems"].items()}
-        self._tables = {name: context.catalog.table(name) for name in self._compiled}
+        self._tables = {name: context.catalog.table(name) for name in body["RequestItems"]}
+        parts = map(_wanted, body["RequestItems"].values())
         self.sources: Sequence[KeySource] = [
-            KeySource(self._tables[name], request.get("ConsistentRead", False), self._compiled[name].encoded_projection)
-            for name, request in body["RequestItems"].items()
+            KeySource(table, part.consistent, part.compiled.encoded_projection)
+            for table, part in zip(self._tables.values(), parts, strict=True)
         ]
 
     @staticmethod
@@ -245,8 +246,7 @@ class _BatchForm:
         return rows if len(set(rows)) == len(rows) else ()  # whether two are duplicates depends on their spelling
 
     def response(self, rows: Sequence[WantedRow], items: Sequence[FoundItem]) -> bytes:
-        requests = self._body["RequestItems"]
-        wanted = {name: _Wanted(requests[name], [], compiled) for name, compiled in self._compiled.items()}
+        wanted = {name: _Wanted(request, [], _NO_EXPRESSIONS) for name, request in self._body["RequestItems"].items()}
         parts, room = dict(zip(self.sources, wanted.values(), strict=True)), ANSWER_BYTES_MAX
         for (source, _), (item, size) in zip(rows, items, strict=True):
             part = parts[source]

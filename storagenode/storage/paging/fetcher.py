@@ -77,25 +77,6 @@ class PageFetch:
             del self.probe, self.on_done
 
 
-class PageFetches:
-    """The fetches of several stores for one piece of work."""
-
-    __slots__ = ("parts",)
-
-    def __init__(self, parts: list[PageFetch]) -> None:
-        self.parts = parts
-
-    @property
-    def is_done(self) -> bool:
-        """Whether all have ended."""
-        return all(each.is_done for each in self.parts)
-
-    def cancel(self) -> None:
-        """Cancel all of them."""
-        for each in self.parts:
-            each.cancel()
-
-
 class PageFetcher:
     """Fetches pages for all stores of a node. Its public counters are for metrics.
 

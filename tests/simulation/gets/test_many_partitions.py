@@ -1,6 +1,7 @@
 """A group has the keys of several partitions, and each of them may fare differently."""
 
 import asyncio
+import tracemalloc
 from math import inf
 
 import orjson
@@ -12,8 +13,8 @@ from tests.support.waiting import until
 from trizone.cluster.monitoring.kept_requests import KeptQuery
 from trizone.cluster.requests.call import Call
 from trizone.cluster.wire import storage_pb2
+from trizone.router import form_reader
 from trizone.router.core.forms import KeySource
-from trizone.storagenode.storage.paging.fetcher import FetchPurpose
 
 pytestmark = pytest.mark.extended
 COUNT = 40
@@ -140,26 +141,81 @@ def test_a_node_answers_the_group_of_an_older_router_and_no_key_of_another_parti
 
 
 @pytest.mark.parametrize("loses_lease", [False, True])
-def test_a_group_waits_for_the_pages_of_all_its_partitions_and_a_warm_one_passes_it(loses_lease):
+def test_a_cold_partition_delays_no_other_and_its_keys_then_wait_in_groups_of_their_own(loses_lease):
     async def story(shop):
-        (node, first), (_, second), *warm = leaders(shop)
+        (node, cold), *warm = leaders(shop)
         for _, hosted in warm:
             hosted.store.pages.is_warm = True
-        first.store.pages.evict()
-        second.store.pages.evict()
-        places = [at for at, each in enumerate(partitions(shop)) if each.id == warm[0][1].partition_id]
-        waits = first.pages.waits[FetchPurpose.REQUEST]
+        cold.store.pages.evict()
+        is_cold = [each.id == cold.partition_id for each in partitions(shop)]
         with coldness.of(node.disk).of(inf):
-            cold = shop.send([batch(shop)])
-            assert await until(lambda: node.node.load.waiting == 1, 1)
-            passing = await shop.send([gets(shop)[at] for at in places])
-            assert [orjson.loads(each.body)["Item"] for each in passing] == [ITEMS[at] for at in places]
-            assert (shop.router.gets.answered, cold.done()) == (len(places), False)
+            answers = []
+            for wave, waiting in ((1, sum(is_cold)), (2, sum(is_cold) + 1)):
+                answers += [shop.send([each]) for each in gets(shop)]
+                assert await until(lambda: node.node.load.waiting == waiting, 0.1, step=0.001)  # noqa: B023
+                assert await until(lambda: sum(each.done() for each in answers) == wave * is_cold.count(False), 0.1)  # noqa: B023
+            assert [not each.done() for each in answers] == 2 * is_cold
             if loses_lease:
                 await node.node.elections.hand_over_all()
-        assert orjson.loads((await cold)[0].body)["Responses"]["texts"] == ITEMS
-        assert shop.router.gets.answered == len(places) + (0 if loses_lease else COUNT)
-        assert loses_lease or first.pages.waits[FetchPurpose.REQUEST] == waits + 2
+        assert [orjson.loads((await each)[0].body)["Item"] for each in answers] == 2 * ITEMS
+        assert shop.router.gets.answered == 2 * is_cold.count(False) + (0 if loses_lease else sum(is_cold))
 
     with cold_pages(Coldness(kept_s=100)) as coldness:
         on_six_partitions(story, "gathered")
+
+
+def test_a_declined_group_does_not_make_its_node_the_leader():
+    async def story(shop):
+        routes, partition = shop.router.executor._routes, partitions(shop)[0]
+        leader = routes.leaders[partition.id]
+        routes.leaders[partition.id] = next(place.node for place in partition.replicas if place.node != leader)
+        answers = shop.send([gets(shop)[0], gets(shop)[0]])
+        assert await sent_requests(shop)
+        routes.learn(partition.id, leader)  # as the refusal of a concurrent put does
+        assert await until(lambda: shop.router.gets._alone, 1, step=0.000001)
+        assert routes.leaders[partition.id] == leader
+        await answers
+
+    on_six_partitions(story)
+
+
+def test_a_batch_whose_client_has_gone_before_its_start_reads_nothing():
+    async def story(shop):
+        request = batch(shop)
+        request.has_left = request.is_abandoned = True
+        await shop.send([request])
+        assert units(shop) == 0
+
+    on_six_partitions(story)
+
+
+def test_groups_leave_most_of_the_routers_calls_to_other_requests():
+    async def story(shop):
+        shop.router.executor._outstanding_max = 16 * COUNT
+        answers = shop.send([batch(shop) for _ in range(8)])
+        sent = [each.call.operation for each in await sent_requests(shop)]
+        assert 0 < sum(len(each.keys) for each in sent if isinstance(each, storage_pb2.Gets)) <= 4 * COUNT
+        assert [orjson.loads(each.body)["Responses"]["texts"] for each in await answers] == 8 * [ITEMS]
+
+    on_six_partitions(story)
+
+
+def test_remembered_forms_stay_within_their_memory(monkeypatch):
+    monkeypatch.setattr(form_reader, "FORMS_BYTES_MAX", limit := 400_000)
+
+    async def story(shop):
+        tracemalloc.start()
+        try:
+            for number, count in enumerate([1_000] * 5 + [3_000]):
+                names = [f"{number}{each:x}" for each in range(count)]
+                body = {"RequestItems": {"texts": {"Keys": KEYS[:1], "AttributesToGet": names}}}
+                assert (await shop.send([shop.request(body, "BatchGetItem")]))[0].status == 200
+            (reader,) = shop.router.gets._readers.values()
+            held, _ = tracemalloc.get_traced_memory()
+            reader._forms.clear()
+            assert 0 < held - tracemalloc.get_traced_memory()[0] < limit
+        finally:
+            tracemalloc.stop()
+        assert shop.router.gets.answered == 5
+
+    on_six_partitions(story)

@@ -7,11 +7,14 @@ them, and its `container` is a `get` that leaves a large map's members undecoded
 from __future__ import annotations
 
 from collections.abc import Callable
+from functools import lru_cache
 from typing import Any, TypeAlias, cast
 
 from trizone.dynamo.expressions.lazy_item import LazyItem
-from trizone.dynamo.expressions.tree import Path, Projection
+from trizone.dynamo.expressions.tree import Path, Projection, decode_projection
 from trizone.dynamo.values import AttributeValue, Item, ItemView, dump
+
+CACHED_BYTES_MAX = 4 << 10
 
 _Wanted: TypeAlias = dict[str | int, Any]
 """A trie of projected path steps. None selects the whole value."""
@@ -41,6 +44,16 @@ def projector(paths: Projection) -> Callable[[ItemView], bytes]:
         return dump({name: item[name] for name in names if name in item})
 
     return whole_attributes
+
+
+def projector_of(encoded: bytes) -> Callable[[ItemView], bytes]:
+    """Return the `projector` of an encoded projection. Those of a usual size are cached, as requests repeat a few."""
+    return _cached_projector(encoded) if len(encoded) <= CACHED_BYTES_MAX else projector(decode_projection(encoded))
+
+
+@lru_cache(maxsize=1024)
+def _cached_projector(encoded: bytes) -> Callable[[ItemView], bytes]:
+    return projector(decode_projection(encoded))
 
 
 def _tree(paths: Projection) -> _Wanted:

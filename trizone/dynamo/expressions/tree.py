@@ -193,7 +193,6 @@ def decode_update(data: bytes) -> Update:
     return _update_decoder.decode(data)
 
 
-@lru_cache(maxsize=1024)
 def decode_projection(data: bytes) -> Projection:
     """The projection that `encode` wrote."""
     return _projection_decoder.decode(data)
