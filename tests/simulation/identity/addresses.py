@@ -7,6 +7,7 @@ from tests.simulation.identity.world import shaped
 from tests.support.waiting import until
 from trizone.cluster.identity.refusals import LASTING_S, SHOWN_S
 from trizone.cluster.identity.vouching import MOVE_AFTER_S
+from trizone.toolkit.client.sickness_status import REFUSED_REMEDY
 
 IN_SYNC_SECONDS = 5.0
 """The promise, from the moment at which the names are right."""
@@ -28,7 +29,7 @@ async def two_nodes_swap_addresses(site):
     await site.syncs_within(IN_SYNC_SECONDS)
     expected = "node-a2:7100 refuses storage node node-b at node-b:7100: its call is for node node-a "
     assert any(expected in text for text in status.refusals), f"the status lacks the refusal: {status.refusals}"
-    assert "firewall" not in str(status)
+    assert all(link.remedy.startswith(REFUSED_REMEDY) for link in status.broken_links)
     await asyncio.sleep(2 * SHOWN_S)  # the comparison of clocks is rare, and meets its stale address once more
     assert (await site.status()).refusals == ()
     await site.stop(site.b)
