@@ -11,6 +11,7 @@ a request are batched into the next one.
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Sequence
 from contextlib import closing
 from functools import partial
@@ -63,7 +64,7 @@ class IndexLag(NamedTuple):
 
 
 class _SharedImages:
-    """A cache of the last decoded slice of change rows, so that several indexes decode its items only once."""
+    """Keeps a decoded slice of change rows for one turn, so that several indexes decode its items only once."""
 
     def __init__(self) -> None:
         self._slice: ChangeSlice | None = None
@@ -73,8 +74,13 @@ class _SharedImages:
         """Return the slice's rows, decoded, each with its log position. Raises CorruptItem."""
         if changes is not self._slice:
             self._rows = [(at, row if isinstance(row, Touch) else images_of(row)) for at, row in changes.rows]
+            if self._slice is None:
+                asyncio.get_running_loop().call_soon(self._forget)
             self._slice = changes
         return self._rows
+
+    def _forget(self) -> None:
+        self._slice, self._rows = None, []
 
 
 class IndexSender(Feed):
