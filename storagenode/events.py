@@ -149,9 +149,10 @@ class NodeEvents:
     def install(self, hosted: HostedReplica, live_peer: int = 0) -> None:
         """Get a snapshot for the replica from its leader, or from `live_peer` while it hears no leader.
 
-        A split's child fetches none while its parent on this node is about to give it its rows (`will_endow`).
+        A split's child fetches none while its parent on this node is about to give it its rows. Nor does that parent
+        while its children need those rows, since the leader's snapshot may lack them.
         """
-        self._installer.install(hosted, live_peer, partial(self._participants.will_endow, hosted))
+        self._installer.install(hosted, live_peer, partial(self._participants.is_passing_rows, hosted))
 
     def damaged(self, hosted: HostedReplica, fault: Damage, reason: str) -> None:
         """Start repairing the replica, unless the error only comes from using a store that is being discarded."""

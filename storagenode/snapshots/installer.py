@@ -99,8 +99,8 @@ class _Fetch:
     """The id of the source replica that `mend` was given; 0 for `install`."""
     live_peer: int = 0
     """The id of the replica to ask while no leader is heard, or 0."""
-    has_parent: Callable[[], bool] = lambda: False
-    """Returns whether this is a split's child that gets its rows from its parent on this node instead."""
+    awaits_split: Callable[[], bool] = lambda: False
+    """Returns whether rows must first pass from a split's parent on this node to its child, of which this is one."""
     asked_node: int = 0
     is_receiving: bool = False
     """Whether the last call made progress. Another source would begin the download again."""
@@ -151,12 +151,12 @@ class Installer:
         """Return the progress of the fetches that run."""
         return [each.progress.report(partition, self._clock.boottime()) for partition, each in self._running.items()]
 
-    def install(self, hosted: HostedReplica, live_peer: int, has_parent: Callable[[], bool]) -> None:
-        """Fetch a snapshot in the background, while the replica wants one and no parent here supplies its state."""
+    def install(self, hosted: HostedReplica, live_peer: int, awaits_split: Callable[[], bool]) -> None:
+        """Fetch a snapshot in the background, while the replica wants one and no split here must go on first."""
         if (running := self._fetches.get(hosted.partition_id)) is not None:
             if live_peer and not (running.live_peer and running.is_receiving):
                 running.live_peer = live_peer
-        elif self._source_of(hosted, fetch := _Fetch(live_peer=live_peer, has_parent=has_parent)):
+        elif self._source_of(hosted, fetch := _Fetch(live_peer=live_peer, awaits_split=awaits_split)):
             self._fetches[hosted.partition_id] = fetch
             if not self._copier.space.short:
                 _log.warning("partition %d needs a snapshot from its leader", hosted.partition_id)
@@ -358,7 +358,7 @@ class Installer:
             return fetch.file_node
         needs_any = replica.lacks_state and not hosted.health.is_damaged  # a repair asks each peer itself
         offers = Offers(
-            has_parent=not hosted.store_state.is_fetching and fetch.has_parent(),  # a download that has begun goes on
+            has_parent=fetch.awaits_split(),
             leader=replica.leader,
             hears_leader=replica.hears_leader(self._clock.boottime()),
             live_peer=fetch.live_peer if needs_any else 0,

@@ -107,6 +107,14 @@ class Participant:
             return False
         return child in self._children.hosted(self.hosted, lineage.seal) and awaits_first_state(child, lineage.seal)
 
+    @property
+    def is_needed_by_children(self) -> bool:
+        """Whether this replica holds rows of which a child on this node has no durable copy yet."""
+        hosted, lineage = self.hosted, self.hosted.partition.lineage
+        if lineage.seal is None or lineage.released_at or not hosted.allows(StorePurpose.COPY):
+            return False
+        return not self._release.are_secure(self._children.hosted(hosted, lineage.seal))
+
     async def run(self) -> None:
         """Take steps until the split is complete or abandoned on this node."""
         hosted = self.hosted

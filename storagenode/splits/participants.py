@@ -56,9 +56,12 @@ class Participants:
         plans = [each.plan for each in self._running.values() if not each.hosted.splitting.children_durable]
         return any(plan is not None and partition in plan.split.children for plan in plans)
 
-    def will_endow(self, child: HostedReplica) -> bool:
-        """Whether the child gets its state from its parent on this node."""
-        return any(each.will_endow(child) for each in self._running.values())
+    def is_passing_rows(self, hosted: HostedReplica) -> bool:
+        """Whether this is a child that gets its state from its parent on this node, or a parent that a child needs."""
+        if hosted in self._running and self._running[hosted].is_needed_by_children:
+            return True
+        is_fetching = hosted.store_state.is_fetching  # a child's download that has begun goes on
+        return not is_fetching and any(each.will_endow(hosted) for each in self._running.values())
 
     async def serve(self, message: bytes) -> bytes:
         """Answer a leader's Peer/Split call."""

@@ -43,6 +43,10 @@ class Release:
         for child in children:
             if not self._base_position(child):
                 await self._renew_base(child)
+        return self.are_secure(children)
+
+    def are_secure(self, children: Sequence[HostedReplica]) -> bool:
+        """Return whether each child has a state of its own that would survive a power cut."""
         return all(map(self._base_position, children))
 
     async def shrink_store(self, parent: HostedReplica) -> None:

@@ -17,6 +17,9 @@ from tests.simulation.splits.steps import active, filled, finished, follower_nod
 from tests.support.waiting import until
 from trizone.storagenode.core.store_errors import StoreBroken
 from trizone.storagenode.replicas.hand_overs import HandOvers
+from trizone.storagenode.snapshots.copier import SnapshotCopier
+from trizone.storagenode.snapshots.installer import Installer
+from trizone.storagenode.splits.children import Children
 from trizone.storagenode.splits.live_copy import LiveCopy
 from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.row_sums import ALL
@@ -116,6 +119,51 @@ def test_a_preferred_leader_takes_over_only_when_it_has_derived_its_state(monkey
         assert await until(lambda: late.node.hosted(child.id).serving, step=0.002), describe(made.cluster)
 
     run(10, story, in_memory=True, log_keep_seconds=90.0)
+
+
+@pytest.mark.rotating_repeats
+@pytest.mark.parametrize(
+    ("step", "settings"),
+    [((SnapshotCopier, "take"), {"large_store_bytes": 1 << 30}), ((Children, "endow"), {})],
+    ids=["no bases", "no stores"],
+)
+def test_a_lagging_parent_keeps_its_rows_while_its_children_need_them(step, settings, monkeypatch):
+    async def story(made):
+        await made.start((TABLE, "other"))
+        await made.write(40)
+        (parent,) = active(made)
+        late, network = follower_node(made, parent), made.cluster.network
+        lagging, may_go_on = late.node.hosted(parent.id), asyncio.Event()
+
+        def delay(owner, name, applies):
+            original = getattr(owner, name)
+
+            async def delayed(part, hosted, *arguments, **options):
+                if hosted in late.hosted_all() and hosted.table_id == parent.table and applies(hosted):
+                    await may_go_on.wait()
+                return await original(part, hosted, *arguments, **options)
+
+            monkeypatch.setattr(owner, name, delayed)
+
+        delay(*step, lambda _: True)
+        delay(Installer, "_attempt", lambda hosted: hosted is not lagging)
+        await order(made, parent)
+        assert await until(lambda: lagging.partition.split is not None, step=0.0002)
+        for other in made.cluster.nodes:
+            network.cut(late.name, other.name)
+        async with asyncio.timeout(60):
+            while leader(made, parent).replica.first_position <= lagging.replica.last_position + 1:
+                item = {"id": {"S": "moves the log on"}, "padding": {"S": "x" * 50_000}}
+                await made.client.call("PutItem", {"TableName": "other", "Item": item})
+                await asyncio.sleep(0.5)
+        assert leader(made, parent).partition.lineage.released_at
+        network.mend()
+        assert await until(lambda: lagging.replica.wanted_snapshot, 5)
+        assert not await until(lambda: lagging.partition.lineage.released_at, 3)
+        may_go_on.set()
+        await finished(made, parent)
+
+    run(4, story, **settings)
 
 
 def test_a_split_waits_for_disk_space_and_names_the_node():
