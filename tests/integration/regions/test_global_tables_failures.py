@@ -177,7 +177,8 @@ def test_a_comparison_finds_and_mends_what_differs(with_lasting_tombstones) -> N
     for region in (EAST, WEST):
         regions.start_replicator(region)
     assert scan(east, name) != scan(west, name)
-    found = compare(regions, EAST, name)
+    # The first replicator may have dialled before the second one listened.
+    found = eventually(lambda: not (it := compare(regions, EAST, name)).error and it, "east reaches west")
     assert found.differing > 0
     assert found.mended_here + found.mended_there == 4
     assert scan(east, name) == scan(west, name)
