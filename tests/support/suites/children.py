@@ -58,7 +58,8 @@ def test_a_child_gets_the_endpoint_and_a_dummy_key(way, trizone_server):
         (WITH_AN_ENVIRONMENT | INHERITING)[way]()
     shown = dict(line.split("=", 1) for line in Path("shown").read_text().splitlines())
     assert shown["AWS_ENDPOINT_URL_DYNAMODB"] == shown["AWS_ENDPOINT_URL_DYNAMODB_STREAMS"] == trizone_server.endpoint
-    assert (shown["AWS_ACCESS_KEY_ID"], shown["AWS_SHARED_CREDENTIALS_FILE"]) == ("any", os.devnull)
+    profiles = Path(shown["AWS_SHARED_CREDENTIALS_FILE"])
+    assert (shown["AWS_ACCESS_KEY_ID"], profiles.is_file(), profiles.read_text()) == ("any", True, "")
     assert shown["NODE_OPTIONS"].startswith("--no-warnings --require ")
 
 

@@ -7,10 +7,13 @@ AWS credentials from the suite.
 from __future__ import annotations
 
 import os
+import shutil
+import tempfile
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager, suppress
 from functools import partial
 from ipaddress import ip_address
+from pathlib import Path
 from typing import Any, Final, TypeAlias
 from urllib.parse import urlsplit
 
@@ -21,6 +24,7 @@ from trizone.toolkit.local.aws_environment import (
     DUMMY_KEY,
     ENDPOINT_VARIABLES,
     NO_OTHER_KEYS,
+    empty_profiles,
     is_hidden,
     redirection,
 )
@@ -44,15 +48,17 @@ _Method: TypeAlias = Callable[..., Any]
 class ChildEnvironments:
     """The patches that redirect child processes while `is_active`.
 
-    With `hides_keys`, a child gets a dummy access key unless the suite has set one. `warn` is told when a child
+    A child gets the variables in `keys` unless the suite has set them. `warn` is told when a child
     loses an endpoint on loopback, which may be that of a test's stub.
     """
 
-    def __init__(self, endpoint: str, patches: Patches, warn: Callable[[str], None], *, hides_keys: bool) -> None:
+    def __init__(
+        self, endpoint: str, patches: Patches, warn: Callable[[str], None], *, keys: Mapping[str, str]
+    ) -> None:
         self.is_active = True
         self._endpoint = endpoint
         self._warn = warn
-        self._defaults = NO_OTHER_KEYS | DUMMY_KEY if hides_keys else {}
+        self._defaults = dict(keys)
         self._exported: set[str] = set()
         for module, function, position in _STARTERS:
             patches.wrap(module, function, partial(self._start, position))
@@ -145,15 +151,23 @@ def _is_loopback(url: str) -> bool:
 
 
 @contextmanager
-def hidden_keys(patches: Patches) -> Iterator[None]:
-    """Replace this process's credentials with dummies. Files and roles stay hidden if a test clears variables."""
+def hidden_keys(patches: Patches) -> Iterator[dict[str, str]]:
+    """Replace this process's credentials with dummies, and yield the variables that do so.
+
+    Files and roles stay hidden if a test clears variables.
+    """
     named_files = [os.environ.get(variable) for variable in CREDENTIAL_FILES]
     hidden_files = {_real_path(file) for file in [*_USUAL_FILES, *named_files] if file}
     patches.wrap("botocore.configloader", "raw_config_parse", partial(_parse_unless, hidden_files))
     patches.wrap("botocore.utils", "IMDSFetcher._assert_enabled", _disable_metadata)
     removed = {name: None for name in os.environ if is_hidden(name)}
-    with changed_environment({**removed, **NO_OTHER_KEYS, **DUMMY_KEY}):
-        yield
+    folder = tempfile.mkdtemp(prefix="trizone-profiles-")  # a TemporaryDirectory would end with a forked child
+    try:
+        keys = NO_OTHER_KEYS | empty_profiles(Path(folder)) | DUMMY_KEY
+        with changed_environment({**removed, **keys}):
+            yield keys
+    finally:
+        shutil.rmtree(folder, ignore_errors=True)
 
 
 def _disable_metadata(original: _Method, fetcher: Any) -> None:

@@ -59,9 +59,8 @@ class SuiteRun:
         MotoStacks(self.process, patches, self._is_off, self.warnings.append)
         MotoBuckets(self.process, patches, self._is_off, self.warnings.append)
         stack.enter_context(changed_environment({"AWS_EC2_METADATA_DISABLED": "true"}))
-        if for_ci:
-            stack.enter_context(hidden_keys(patches))
-        self._children = ChildEnvironments(self.process.endpoint, patches, self.warnings.append, hides_keys=for_ci)
+        keys = stack.enter_context(hidden_keys(patches)) if for_ci else {}
+        self._children = ChildEnvironments(self.process.endpoint, patches, self.warnings.append, keys=keys)
         self._children.export()
         stack.callback(self.restore_endpoint_variables)
         stack.callback(setattr, SuiteRun, "current", SuiteRun.current)

@@ -13,10 +13,11 @@ from trizone.operator_tools.launcher.options import UpOptions
 from trizone.testing.redirect.summary import LENIENT_PROGRAM, count_line, definition_lines, refusal_lines
 from trizone.testing.server.front import Front
 from trizone.testing.server.options import ServerOptions
+from trizone.testing.server.runner_caches import active_caches, cache_advice, uncached_command, uncached_variables
 from trizone.testing.server.server import running_server
 from trizone.testing.server.tox_support import with_tox_support
 from trizone.testing.server.user_command import passed_signals, run_command
-from trizone.toolkit.local.aws_environment import dummy_environment
+from trizone.toolkit.local.aws_environment import dummy_environment, empty_profiles
 from trizone.toolkit.local.temporary import temporary_folder
 
 ADVICE: Final = (
@@ -44,19 +45,23 @@ async def run_program(command: Sequence[str], up: UpOptions, options: ServerOpti
         if early_signals:
             return 128 + early_signals[0]
         with temporary_folder() as folder:
-            code = await run_command(command, program_environment(command, folder, started.endpoint, options.region))
-    return report_end(front, code, needs_requests=needs_requests)
+            environment = program_environment(command, folder, started.endpoint, options.region)
+            code = await run_command(uncached_command(command, folder), environment | uncached_variables(environment))
+    return report_end(command, front, code, needs_requests=needs_requests)
 
 
 def program_environment(command: Sequence[str], folder: Path, endpoint: str, region: str) -> dict[str, str]:
     """Return the environment that sends the command's requests to the endpoint. It needs the folder while it runs."""
     (plugins := folder / "python").mkdir()
-    return with_tox_support(command, plugins, partial(dummy_environment, endpoint=endpoint, region=region))
+    redirected = partial(dummy_environment, endpoint=endpoint, region=region, variables=empty_profiles(folder))
+    return with_tox_support(command, plugins, redirected)
 
 
-def report_end(front: Front, code: int, *, needs_requests: bool) -> int:
+def report_end(command: Sequence[str], front: Front, code: int, *, needs_requests: bool) -> int:
     """Print the number of requests, and the invalid ones if the command has failed. Return the run's exit code."""
     say(count_line(front.requests, ADVICE, is_required=needs_requests))
+    if not code and (caches := active_caches(command, also_of_project=not front.requests)):
+        say(f"Warning: {cache_advice(caches)}")
     for line in invalid_lines(front, has_failed=bool(code)):
         say(line)
     if code:

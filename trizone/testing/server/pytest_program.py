@@ -20,11 +20,13 @@ from typing import Final
 import trizone
 from trizone.testing.redirect import outside, search_path
 from trizone.testing.server.project_files import PYTEST_FILES, project_configurations
+from trizone.testing.server.runner_caches import active_caches, cache_advice, uncached_command, uncached_variables
 from trizone.testing.server.tox_support import missed_environments, with_tox_support
 from trizone.testing.server.user_command import run_command
 from trizone.toolkit.local.aws_environment import (
     DUMMY_KEY,
     NO_OTHER_KEYS,
+    empty_profiles,
     extended,
     through_task_runners,
     without_hidden,
@@ -54,9 +56,15 @@ def run_pytest(command: Sequence[str], options: Sequence[str], *, for_ci: bool) 
         (folder / outside.SETTINGS_FILE).write_text(json.dumps({**settings, "options": options}))
         lists = {"PYTHONPATH": (os.pathsep, str(folder)), "PYTEST_PLUGINS": (",", MODULE)}
         added = "" if _needs_own_path_early(command) else search_path.added_options(folder, PATH_MODULE)
-        redirected = partial(_environment, lists=lists, added_options=added, hides_keys=for_ci)
-        code = asyncio.run(run_command(command, with_tox_support(command, folder, redirected, lists)))
+        keys = NO_OTHER_KEYS | empty_profiles(folder) | DUMMY_KEY if for_ci else {}
+        redirected = partial(_environment, lists=lists, added_options=added, keys=keys)
+        environment = with_tox_support(command, folder, redirected, lists)
+        code = asyncio.run(
+            run_command(uncached_command(command, folder), environment | uncached_variables(environment))
+        )
         problem = _problem(folder)
+    if not code and (caches := active_caches(command, also_of_project=bool(problem))):
+        warn(f"Warning: {cache_advice(caches)}")
     if not problem:
         return code
     warn(f"{'Error' if for_ci else 'Warning'}: {problem}")
@@ -80,14 +88,17 @@ def _needs_own_path_early(command: Sequence[str]) -> bool:
 
 
 def _environment(
-    inherited: Mapping[str, str], *, lists: Mapping[str, tuple[str, str]], added_options: str, hides_keys: bool
+    inherited: Mapping[str, str], *, lists: Mapping[str, tuple[str, str]], added_options: str, keys: Mapping[str, str]
 ) -> dict[str, str]:
-    """Return the environment in which pytest loads the plugin. `lists` has a separator and an entry by variable."""
+    """Return the environment in which pytest loads the plugin.
+
+    `lists` has a separator and an entry by variable. Any `keys` replace the user's credentials.
+    """
     variables = {name: extended(inherited.get(name, ""), *addition) for name, addition in lists.items()}
     if added_options:
         variables["PYTEST_ADDOPTS"] = f"{added_options} {inherited.get('PYTEST_ADDOPTS', '')}".rstrip()
     kept = {name: value for name, value in inherited.items() if name != outside.INSIDE_A_TEST}
-    if hides_keys:  # the command may run other programs before and after pytest
+    if keys:  # the command may run other programs before and after pytest
         kept = without_hidden(kept)
-        variables |= NO_OTHER_KEYS | DUMMY_KEY
+        variables |= keys
     return kept | variables | through_task_runners(kept, variables)

@@ -55,6 +55,17 @@ def region_in(environment: Mapping[str, str]) -> str:
     return environment.get("AWS_DEFAULT_REGION") or environment.get("AWS_REGION") or "us-east-1"
 
 
+def empty_profiles(folder: Path) -> dict[str, str]:
+    """Create empty files in the folder, and return the variables that name them in place of the null device.
+
+    The Java SDK v1 logs a stack trace for anything but a regular file.
+    """
+    credentials, config = folder / "aws-credentials", folder / "aws-config"
+    credentials.touch()
+    config.touch()
+    return dict.fromkeys(CREDENTIAL_FILES, str(credentials)) | {"AWS_CONFIG_FILE": str(config)}
+
+
 def dummy_environment(
     inherited: Mapping[str, str], endpoint: str, region: str, variables: Mapping[str, str] = {}
 ) -> dict[str, str]:

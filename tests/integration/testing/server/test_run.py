@@ -13,6 +13,8 @@ REPORT = """
 import boto3, json, os, sys
 boto3.client("dynamodb").list_tables()
 boto3.client("dynamodbstreams").list_streams()
+for name in ("AWS_CONFIG_FILE", "AWS_CREDENTIAL_PROFILES_FILE"):  # the Java SDK v1 accepts only regular files
+    assert os.path.isfile(os.environ[name]) and not os.path.getsize(os.environ[name])
 print(json.dumps([boto3.Session().available_profiles, dict(os.environ), sys.argv[1:]]))
 sys.exit(7)
 """
@@ -35,6 +37,7 @@ def test_the_command_gets_the_endpoint_and_no_real_credentials(tmp_path, monkeyp
     assert environment.items() >= (kept | {"AWS_EC2_METADATA_DISABLED": "true"}).items()
     assert "private" not in environment.values()
     assert "AWS_ENDPOINT_URL" not in environment
+    assert "trizonerun=" in environment["GODEBUG"]
 
 
 @pytest.mark.parametrize("number", [signal.SIGTERM, pytest.param(signal.SIGKILL, marks=pytest.mark.slow)])

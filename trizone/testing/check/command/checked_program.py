@@ -34,6 +34,7 @@ from trizone.testing.check.session import CheckSession
 from trizone.testing.server.front import Front
 from trizone.testing.server.options import ServerOptions
 from trizone.testing.server.program import invalid_lines, program_environment, report_end
+from trizone.testing.server.runner_caches import uncached_command, uncached_variables
 from trizone.testing.server.server import running_server
 from trizone.testing.server.user_command import start_program
 from trizone.toolkit.local.temporary import temporary_folder
@@ -101,7 +102,7 @@ async def check_program(
                 if not front.requests or (code and WHOLE in runs):
                     if code:
                         say(FAILS)
-                    return report_end(front, code, needs_requests=needs_requests)
+                    return report_end(command, front, code, needs_requests=needs_requests)
                 refused = invalid_lines(front, has_failed=bool(code))  # before the faults cause others
                 for test, run in runs.items():
                     session.search.learn(test, run, is_comparable=True)
@@ -131,7 +132,7 @@ class _Program:
         folder: Path,
         root: Path,
     ) -> None:
-        self._command = command
+        self._command = uncached_command(command, folder)
         self._front = front
         self._stop = stop
         self._folder = folder
@@ -205,7 +206,7 @@ class _Program:
         code, has_ended = await self._wait(
             start_program(
                 self._command,
-                self._hook.environment,
+                self._hook.environment | uncached_variables(self._hook.environment),
                 stdin=subprocess.DEVNULL,
                 stdout=output,
                 stderr=output,

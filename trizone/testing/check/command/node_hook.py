@@ -34,8 +34,8 @@ _TEST_CODE: Final = re.compile(
 """Matches the relative paths of tests. The hook uses it too, so it must mean the same in JavaScript."""
 _NO_DAEMON: Final = {"NX_DAEMON": "false"}
 """A daemon would outlive the hook's files, and still have them in its NODE_OPTIONS."""
-_NO_TASK_CACHE: Final = {"TURBO_FORCE": "false", "TURBO_CACHE": "local:,remote:", "NX_SKIP_NX_CACHE": "true"}
-"""Without these, a task runner would replay an earlier run, or cache a disturbed one, as TURBO_FORCE does."""
+_NO_TASK_CACHE: Final = {"TURBO_FORCE": "false", "TURBO_CACHE": "local:,remote:"}
+"""A plain run uses TURBO_FORCE, with which Turborepo would cache a disturbed run."""
 _RESTORED: Final = (*ENDPOINT_VARIABLES, IGNORES_ENDPOINTS, *DUMMY_KEY, *NO_OTHER_KEYS, "AWS_REGION")
 """The variables that the hook sets again if Turborepo has dropped them."""
 
