@@ -1,7 +1,6 @@
 """Runs AWS's DAX clients, each in a process of its own, and makes their answers comparable with boto3's."""
 
 import json
-import os
 import subprocess
 from contextlib import contextmanager
 from fractions import Fraction
@@ -9,16 +8,19 @@ from fractions import Fraction
 import pytest
 
 from tests.clients.environments import HOME, Client, NotHereError, command, prepare
+from tests.clients.projects import environment, java
 
-DAX_CLIENTS = {
+_SCRIPTS = {
     "python": Client("dax-python", "dax_relay.py", python=("amazon-dax-client",)),
     "javascript": Client("dax-javascript", "dax_relay.mjs", node=("@amazon-dax-sdk/client-dax",)),
 }
+_JAVA_CLASSES = {"java1": "DaxRelay1", "java2": "DaxRelay2"}
+DAX_CLIENTS = (*_SCRIPTS, *_JAVA_CLASSES)
 
 
 def installed(language):
     """The client's folder. Skips the test if the client cannot be installed."""
-    client = DAX_CLIENTS[language]
+    client = _SCRIPTS[language]
     try:
         prepare(client, HOME / client.name)
     except NotHereError as reason:
@@ -26,28 +28,32 @@ def installed(language):
     return HOME / client.name
 
 
-def environment(key="any", secret="any", **more):
-    kept = {name: value for name, value in os.environ.items() if not name.startswith("AWS_")}
-    return (
-        kept | {"AWS_ACCESS_KEY_ID": key, "AWS_SECRET_ACCESS_KEY": secret, "AWS_EC2_METADATA_DISABLED": "true"} | more
-    )
+def _relay(language, url):
+    if language in _JAVA_CLASSES:
+        return java(_JAVA_CLASSES[language], url)
+    return command(_SCRIPTS[language], installed(language), url)
 
 
 @contextmanager
 def dax_client(language, url, *credentials, **variables):
     """Yields a function that calls an operation. A failure is an answer with an `error`."""
-    words, pipe = command(DAX_CLIENTS[language], installed(language), url), subprocess.PIPE
+    words, pipe = _relay(language, url), subprocess.PIPE
     with subprocess.Popen(words, env=environment(*credentials, **variables), stdin=pipe, stdout=pipe) as process:
 
         def call(operation, **request):
             process.stdin.write(json.dumps([operation, request]).encode() + b"\n")
             process.stdin.flush()
-            return json.loads(process.stdout.readline() or '{"error": "the client has ended"}')
+            line = process.stdout.readline() or '{"error": "the client has ended"}'
+            return json.loads(line, object_hook=_without_nulls)
 
         try:
             yield call
         finally:
             process.kill()
+
+
+def _without_nulls(members):
+    return {name: member for name, member in members.items() if member is not None}
 
 
 def comparable(value, name=""):

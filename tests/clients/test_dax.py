@@ -10,8 +10,9 @@ from contextlib import ExitStack, contextmanager, suppress
 import boto3
 import pytest
 
-from tests.clients.dax_clients import DAX_CLIENTS, dax_client, environment, installed
+from tests.clients.dax_clients import DAX_CLIENTS, dax_client, installed
 from tests.clients.environments import INSTALL_SECONDS_MAX
+from tests.clients.projects import environment, trust_store
 from tests.support.doc_commands import blocks, page
 from tests.support.endpoint import n, new_table, s
 from tests.support.fakes.dax import GREETING
@@ -69,7 +70,7 @@ def test_names_keep_their_ids_when_the_cache_is_killed(cluster, language):
     assert cluster.client().scan(TableName="shop", ConsistentRead=True)["Items"] == [KEY | {"price": n(7)}]
 
 
-@pytest.mark.parametrize(("language", "attempts"), [("python", 3), ("javascript", 1)])
+@pytest.mark.parametrize(("language", "attempts"), [("python", 3), ("javascript", 1), ("java1", 1), ("java2", 1)])
 def test_attempts_of_a_failed_condition(cluster, language, attempts):
     with dax_client(language, cluster.dax.endpoint) as dax:
         answer = dax("put_item", TableName="shop", Item=KEY, ConditionExpression="attribute_exists(p)")
@@ -87,8 +88,9 @@ def test_unprocessed_parts_of_batches_come_back_whole(cluster, language):
         assert left
         assert all(key in keys for key in left)
         rounds = [(puts, 6), ([{"DeleteRequest": {"Key": key}} for key in keys], 0)]
-        # The JavaScript client never looks up the names of an unprocessed put, whatever the server sends.
-        for writes, count in rounds if language == "python" else rounds[1:]:
+        # Whatever the server sends, the JavaScript client never looks up the names of an unprocessed put, and version
+        # 2 for Java throws at an unprocessed delete.
+        for writes, count in {"javascript": rounds[1:], "java2": rounds[:1]}.get(language, rounds):
             cluster.faults.unprocessed()
             left = dax("batch_write_item", RequestItems={"shop": writes})["UnprocessedItems"]
             assert all(write in writes for write in left["shop"])
@@ -122,6 +124,7 @@ def test_tls_signatures_and_permissions(language, tmp_path, monkeypatch):
     (tmp_path / "policy.json").write_text(blocks(page("docs/using/dax.md"), "json")[0])
     with running("--port", "0", "--dax", "--tls", "--auth", "enforce") as up:
         endpoint, url = up.endpoint(), up.line_with("daxs://").split()[-1]
+        trust |= trust_store(tmp_path / "data/certs/ca.pem") if language in ("java1", "java2") else {}
         root, app = user("root", "--admin"), user("app")
         assert finished("user", "policy", "put", "app", "dax", "policy.json").returncode == 0
         client = boto3.client("dynamodb", "us-east-1", None, True, authority, endpoint, *root)

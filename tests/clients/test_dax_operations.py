@@ -73,6 +73,8 @@ class Twins:
         if (flat := got.get("reasons")) and isinstance(flat[0], str):  # the Python client does not decode them
             got["reasons"] = list(zip(flat[::3], flat[1::3], map(bool, flat[2::3]), strict=True))
             wanted["reasons"] = [(each["Code"], each.get("Message"), "Item" in each) for each in wanted["reasons"]]
+        if request.get("Select") == "COUNT" and got.get("Items") == []:  # the clients for Java always set the list
+            del got["Items"]
         for result in (wanted, got):
             result.pop("message", None)
             for items in result["Responses"].values() if operation == "batch_get_item" and not error else ():
@@ -252,6 +254,16 @@ def test_batches_over_two_tables(twins):
         twins.read("batch_get_item", RequestItems={first: {"Keys": [KEY]}, second: reads})
 
 
+def test_replies_of_megabytes(twins):
+    keys = [KEY | {"c": n(number)} for number in range(20)]
+    for key in keys:
+        twins.same("put_item", Item=key | {"v": s("x" * 390_000)})
+    assert twins.pages("query", **expressions(KeyCondition="p = :a")) == len(keys)
+    twins.read("batch_get_item", RequestItems={twins.table: {"Keys": keys}})
+    gets = [{"Get": {"TableName": twins.table, "Key": key}} for key in keys[:10]]
+    twins.same("transact_get_items", TransactItems=gets)
+
+
 def test_transactions_and_their_cancellation(twins):
     here, there = {"TableName": twins.table}, {"TableName": twins.create("p:N")}
     old = {"ReturnValuesOnConditionCheckFailure": "ALL_OLD"}
@@ -279,6 +291,8 @@ def test_capacity_and_collection_metrics(twins, detail):
     table, read = twins.table, {"ReturnConsumedCapacity": detail}
     write, target = REPORTS | read, {"TableName": table, "Key": KEY}
     twins.same("get_item", Key=KEY, ConsistentRead=True, **read)
+    twins.same("get_item", Key=KEY | {"c": n(2)}, ConsistentRead=True, **read)
+    twins.same("query", **expressions(KeyCondition="p = :a"), **read)
     twins.same("scan", IndexName="local", **read)
     twins.same("batch_get_item", RequestItems={table: {"Keys": [KEY], "ConsistentRead": True}}, **read)
     twins.same("transact_get_items", TransactItems=[{"Get": target}], **read)

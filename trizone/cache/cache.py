@@ -25,6 +25,7 @@ from trizone.cache.store import CacheStore
 from trizone.cache.tables import KnownTables
 from trizone.cache.wire.calls import DaxCall
 from trizone.cache.wire.cbor import expect, text_of
+from trizone.cache.wire.requests import attribute_names
 from trizone.cache.wire.results import success
 from trizone.cache.wire.values import list_id
 from trizone.cache.writes import Writes
@@ -168,7 +169,7 @@ class DaxCache:
 
     async def _id_of_list(self, _session: DaxSession, call: DaxCall) -> bytes:
         """Store a list of attribute names durably, and reply with its id."""
-        names = tuple([expect(name, str) for name in expect(call.arguments[0], list)])
+        names = attribute_names(call.arguments[0])
         if len(set(names)) < len(names) or "" in names:
             raise validation("One or more parameter values were invalid: An attribute name is empty or repeated")
         await self._parts.lists.keep({names: list_id(names)})

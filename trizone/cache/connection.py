@@ -21,7 +21,7 @@ from trizone.cache.ports import Announced
 from trizone.cache.session import DaxSession
 from trizone.cache.wire.calls import SIZE_MAX, Calls, DaxCall
 from trizone.cache.wire.cbor import WireError, WireLimitError
-from trizone.cache.wire.results import failure
+from trizone.cache.wire.results import failure, framed
 from trizone.cluster.runtime.tasks import stop
 from trizone.dynamo.errors import ApiError, internal, validation
 
@@ -187,7 +187,7 @@ class DaxConnection(asyncio.Protocol):
     def _send(self, reply: bytes) -> None:
         self._calls.finish()
         if self._is_open and not self._transport.is_closing():
-            self._transport.write(reply)
+            self._transport.write(framed(reply) if self._calls.wants_frames else reply)
         if self._timer:
             self._timer.cancel()
             self._timer = None

@@ -157,10 +157,9 @@ class Reads:
         for read in reads.values():
             room = room if read.is_strong else self._take_hits(read, room)
         response = await self._fetch_missed(reads, options) if any(read.missed for read in reads.values()) else {}
+        # Every table is listed, because version 1 of the client for Java fails on an empty map.
         unprocessed = {
-            name: [wire_key(read.table.schema, key) for key in read.unprocessed]
-            for name, read in reads.items()
-            if read.unprocessed
+            name: [wire_key(read.table.schema, key) for key in read.unprocessed] for name, read in reads.items()
         }
         found = {name: read.encoded() for name, read in reads.items()}
         return success([found, unprocessed], results.batch_capacities(response))

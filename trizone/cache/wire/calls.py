@@ -1,7 +1,8 @@
 """Cuts the bytes of a connection into calls. They have no lengths: the method says how many values follow. Pure.
 
-In DAX's protocol, a connection is a sequence of CBOR values. The first five are the greeting, which starts with `MAGIC`
-and has a map of headers as its fourth. Each call is then `SERVICE`, the method's id, and the arguments.
+In DAX's protocol, a connection is a sequence of CBOR values. The first five are the greeting, which starts with
+`MAGIC`. Its second value says whether replies come in frames, and its fourth is a map of headers. Each call is then
+`SERVICE`, the method's id, and the arguments.
 """
 
 from __future__ import annotations
@@ -41,6 +42,7 @@ _BYTES_PER_VALUE = 32  # a value of one byte takes far more as an object, so val
 _OBJECT_SIZE = 64
 _DEPTH_MAX = 64  # above DynamoDB's 32, so that a value that is a little too deep gets DynamoDB's error
 _GREETING_VALUES = 5
+_WANTS_FRAMES = 1  # version 2 of the client for Java sends this, and the others 0
 _GO_V2_AGENT = "DaxGoV2Client-"
 _SELECT, _ALL_ATTRIBUTES = 15, 1
 
@@ -56,7 +58,7 @@ class Calls:
     """The calls of one connection, after its greeting."""
 
     def __init__(self) -> None:
-        self.greeted = False
+        self.greeted = self.wants_frames = False
         self._reader = CborReader(size_max=0, count_max=0, depth_max=_DEPTH_MAX)
         self._values: list[Any] = []
         # `_wanted` is the current call's total number of values. It is 0 or -1 until the method is known.
@@ -109,6 +111,7 @@ class Calls:
         """Check the greeting so far, and consume it once it is complete."""
         if self._values[0] != MAGIC:
             raise WireError("it does not come from a DAX client")
+        self.wants_frames = self._values[1:2] == [_WANTS_FRAMES]
         if len(self._values) == _GREETING_VALUES:
             self.greeted, self._wanted = True, -1
             header = self._values[3]

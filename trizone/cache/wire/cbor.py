@@ -46,6 +46,10 @@ class Tagged:
     value: Any
 
 
+class OpenMap(dict[Any, Any]):
+    """A map that is written with an indefinite length."""
+
+
 def expect(value: object, kind: type[T]) -> T:
     """The value, which must be of exactly this type."""
     if type(value) is not kind:
@@ -211,11 +215,6 @@ def write(*values: Any) -> bytes:
     return bytes(out)
 
 
-def write_open_map(members: dict[str, Any]) -> bytes:
-    """Write a map of indefinite length."""
-    return bytes((MAP << 5 | 31,)) + write(*[part for pair in members.items() for part in pair]) + bytes((_BREAK,))
-
-
 def _write(out: bytearray, value: Any) -> None:
     if isinstance(value, (str, bytes)):
         major, content = (TEXT, value.encode()) if isinstance(value, str) else (BYTES, value)
@@ -231,14 +230,21 @@ def _write(out: bytearray, value: Any) -> None:
         out += _head(TAG, value.tag)
         _write(out, value.value)
     elif isinstance(value, dict):
-        out += _head(MAP, len(value))
-        for name, member in value.items():
-            _write(out, name)
-            _write(out, member)
+        _write_map(out, value)
     else:
         out += _head(ARRAY, len(value))
         for member in value:
             _write(out, member)
+
+
+def _write_map(out: bytearray, members: dict[Any, Any]) -> None:
+    is_open = isinstance(members, OpenMap)
+    out += bytes((MAP << 5 | 31,)) if is_open else _head(MAP, len(members))
+    for name, member in members.items():
+        _write(out, name)
+        _write(out, member)
+    if is_open:
+        out.append(_BREAK)
 
 
 def _integer(value: int) -> bytes:

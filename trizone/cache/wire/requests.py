@@ -25,6 +25,7 @@ ACTIONS_MAX = 100
 
 _INDEX, _TOKEN = 11, 19
 _SUBSTITUTED = (1, 5)  # the Python client sends names and values again, though its trees hold them
+_NO_START_KEY = (START_KEY, b"")  # in a Scan of version 1 of the client for Java
 _CONDITIONS = {CONDITION: "ConditionExpression", FILTER: "FilterExpression", KEY_CONDITION: "KeyConditionExpression"}
 _FLAGS = {2: "ConsistentRead", 14: "ScanIndexForward"}
 _INTEGERS = {13: "Limit", 16: "Segment", 17: "TotalSegments"}
@@ -75,7 +76,7 @@ class Decoder:
         request: dict[str, Any] = {}
         printer, paths = Printer(), self.paths(given.get(PROJECTION))
         for option, value in sorted([(expect(option, int), value) for option, value in given.items()]):
-            if value is None or option == PROJECTION or option in _SUBSTITUTED:
+            if value is None or option == PROJECTION or option in _SUBSTITUTED or (option, value) == _NO_START_KEY:
                 continue
             if option in _CONDITIONS:
                 request[_CONDITIONS[option]] = printer.condition(self._one(value))
@@ -110,6 +111,12 @@ def _plain_option(option: int, value: object) -> tuple[str, Any]:
     if option in (_INDEX, _TOKEN):
         return ("IndexName", text_of(value)) if option == _INDEX else ("ClientRequestToken", expect(value, str))
     raise validation(f"The cache does not know the option {option} of this request, or its value")
+
+
+def attribute_names(names: object) -> tuple[str, ...]:
+    """Return the names of a DefineAttributeListId in their order. Version 2 of the client for Java sends a set."""
+    members = names.value if isinstance(names, cbor.Tagged) and names.tag == cbor.STRING_SET else names
+    return tuple([expect(name, str) for name in expect(members, list)])
 
 
 def read_item(key: Item, names: Sequence[str], values: list[Any]) -> Item:

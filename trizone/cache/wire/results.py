@@ -3,14 +3,19 @@
 A reply to a DAX client is CBOR: a list of error codes, which is empty on success, and then the results. Results are
 mostly maps whose keys are the protocol's field numbers. An item's attribute names are replaced with the id of their
 list. With a projection (`paths`), an item is instead a map from each path's position to its value.
+
+The clients read some maps only if their length is indefinite, and others only if it is definite. Those for Java take a
+definite map for an empty result, without an error, wherever an `OpenMap` stands here.
 """
 
 from __future__ import annotations
 
+import struct
 from collections.abc import Mapping, Sequence
 from typing import Any
 
 from trizone.cache.wire import cbor
+from trizone.cache.wire.cbor import OpenMap
 from trizone.cache.wire.expressions import Paths, PathTree, path_tree, values_at
 from trizone.cache.wire.keys import Schema, wire_key
 from trizone.cache.wire.values import list_id, wire_value
@@ -43,6 +48,7 @@ _SERVICE_ERRORS = {
 _OTHER_ERROR = 0  # for a code that they do not know, most clients use the error's name
 _INDEXES = ("GlobalSecondaryIndexes", "LocalSecondaryIndexes")
 _CAPACITY_FIELDS = {"CapacityUnits": 1, "ReadCapacityUnits": 2, "WriteCapacityUnits": 3, "TableName": 4}
+_FRAME_HEADER = struct.Struct(">I?3x")  # the length with this header, and whether the frame is its reply's last
 
 
 class DaxError(ApiError):
@@ -66,6 +72,11 @@ def failure(error: ApiError) -> bytes:
     return cbor.write(codes, error.message, [None, error.type, error.status, *([reasons] if reasons else [])])
 
 
+def framed(reply: bytes) -> bytes:
+    """Wrap a reply in one frame, for a client whose greeting asks for frames."""
+    return _FRAME_HEADER.pack(_FRAME_HEADER.size + len(reply), True) + reply
+
+
 class Encoder:
     """Encodes items. The `lists` of names that they refer to must be stored before a client sees them."""
 
@@ -81,21 +92,21 @@ class Encoder:
         """Encode an item of TransactGetItems, without its key. Return None if the projection finds nothing in it."""
         return (projected(item, paths) or None) if paths else self.values(schema, item)
 
-    def written(self, schema: Schema, response: Mapping[str, Any], returns: str) -> dict[int, Any]:
+    def written(self, schema: Schema, response: Mapping[str, Any], returns: str) -> OpenMap:
         """Return the result of PutItem, UpdateItem or DeleteItem. `returns` is the client's ReturnValues."""
         result = with_capacity({}, response)
         if (item := response.get("Attributes")) and returns.startswith("ALL"):
             result[ATTRIBUTES] = self.values(schema, item)
         elif item and returns.startswith("UPDATED"):
             names = sorted(item)
-            result[ATTRIBUTES] = cbor.write(self._id(names), dict(enumerate([wire_value(item[n]) for n in names])))
+            result[ATTRIBUTES] = cbor.write(self._id(names), OpenMap(enumerate([wire_value(item[n]) for n in names])))
         if "ItemCollectionMetrics" in response:
             result[METRICS] = _metrics(response["ItemCollectionMetrics"])
         return result
 
-    def page(self, schema: Schema, response: Mapping[str, Any], paths: Paths, *, of_index: bool) -> dict[int, Any]:
+    def page(self, schema: Schema, response: Mapping[str, Any], paths: Paths, *, of_index: bool) -> OpenMap:
         """The result of Query or Scan, without the capacity."""
-        result = {COUNT: response["Count"], SCANNED_COUNT: response["ScannedCount"]}
+        result = OpenMap({COUNT: response["Count"], SCANNED_COUNT: response["ScannedCount"]})
         if "Items" in response:
             tree = path_tree(paths)
             result[ITEMS] = [
@@ -103,8 +114,7 @@ class Encoder:
                 for item in response["Items"]
             ]
         if last := response.get("LastEvaluatedKey"):
-            # The clients for Go read an index's key only as a map of indefinite length.
-            result[LAST_KEY] = cbor.write_open_map(wire_value({"M": last})) if of_index else wire_key(schema, last)
+            result[LAST_KEY] = cbor.write(OpenMap(wire_value({"M": last}))) if of_index else wire_key(schema, last)
         return result
 
     def reasons(self, schemas: Sequence[Schema], error: ApiError) -> list[Any]:
@@ -131,9 +141,10 @@ def _projected(item: Item, tree: PathTree) -> dict[int, Any]:
     return {position: wire_value(value) for position, value in sorted(values_at({"M": item}, tree))}
 
 
-def with_capacity(result: dict[int, Any], response: Mapping[str, Any]) -> dict[int, Any]:
+def with_capacity(result: Mapping[int, Any], response: Mapping[str, Any]) -> OpenMap:
     """The result, with the response's capacity if it has one."""
-    return result | {CAPACITY: _capacity(response["ConsumedCapacity"])} if "ConsumedCapacity" in response else result
+    capacity = {CAPACITY: _capacity(response["ConsumedCapacity"])} if "ConsumedCapacity" in response else {}
+    return OpenMap({**result, **capacity})
 
 
 def batch_capacities(response: Mapping[str, Any]) -> list[bytes]:
@@ -141,9 +152,9 @@ def batch_capacities(response: Mapping[str, Any]) -> list[bytes]:
     return [_capacity(consumed) for consumed in response.get("ConsumedCapacity", ())]
 
 
-def transaction_capacities(response: Mapping[str, Any]) -> list[dict[int, Any]]:
+def transaction_capacities(response: Mapping[str, Any]) -> list[OpenMap]:
     """The capacity of each table of a transaction. This format tells reads from writes."""
-    return [_detailed_capacity(consumed) for consumed in response.get("ConsumedCapacity", ())]
+    return [OpenMap(_detailed_capacity(consumed)) for consumed in response.get("ConsumedCapacity", ())]
 
 
 def metrics_by_table(response: Mapping[str, Any]) -> dict[str, list[bytes]]:
