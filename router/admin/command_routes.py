@@ -46,6 +46,12 @@ RELAYED: Final[tuple[type[AdminCommand[Any]], ...]] = (
 )
 """None of them reads or changes users."""
 _INSTEAD: Final = "name the cluster with --config or --data"
+SPLIT_NEEDS_OPERATOR: Final = "mutual TLS a split needs the operator's certificate"
+
+
+def may_order_splits(*, has_role: bool) -> bool:
+    """Return whether auto-admin takes a split from this router, which calls it under its own certificate."""
+    return not has_role or may_call(ROUTER, SPLIT_METHOD)
 
 
 def command_routes(connect: Callable[[], AdminConnection], guard: Guard | None, *, has_role: bool) -> list[AdminRoute]:
@@ -59,9 +65,8 @@ def command_routes(connect: Callable[[], AdminConnection], guard: Guard | None, 
             _require_signature(guard, request, "Holding or finishing an upgrade")
         if kind is AcknowledgeEvents and guard is not None:
             _require_signature(guard, request, "Acknowledging a warning")
-        # The router forwards the command under its own certificate, whose role must allow the call.
-        if kind is SplitPartition and has_role and not may_call(ROUTER, SPLIT_METHOD):
-            raise validation(f"With mutual TLS a split needs the operator's certificate; {_INSTEAD}")
+        if kind is SplitPartition and not may_order_splits(has_role=has_role):
+            raise validation(f"With {SPLIT_NEEDS_OPERATOR}; {_INSTEAD}")
         try:
             command = msgspec.json.decode(request.body, type=kind)
         except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:

@@ -81,8 +81,14 @@ class RouterFaults:
         clock: Clock,
         transport: Transport,
         add_followers: Callable[[], Awaitable[None]] | None = None,
+        *,
+        has_role: bool = False,
     ) -> None:
-        """`add_followers` is awaited before a fault that acts on storage nodes, in a cluster with lazy partitions."""
+        """`add_followers` is awaited before a fault that acts on storage nodes, in a cluster with lazy partitions.
+
+        `has_role`: a certificate limits this process to the calls of a router.
+        """
+        self._has_role = has_role
         self._add_followers = add_followers
         self._awaiting_followers = asyncio.Lock()
         self._clock = clock
@@ -158,7 +164,7 @@ class RouterFaults:
             tables = filter(None, map(self._catalog.find, [fault.table] if fault.table else topology.table_names()))
             await asyncio.gather(*(let_indexes_catch_up(table, self._executor) for table in tables))
         elif fault.kind == "split-shards":
-            await split_shards(fault, self._catalog)
+            await split_shards(fault, self._catalog, has_role=self._has_role)
         elif fault.kind in LEADER_KINDS and fault.node is None:  # the other processes look only at the node
             fault = msgspec.structs.replace(fault, node=await find_leader(fault, self._catalog, self._transport))
         return await self._agent.command(AddFault(fault, self._nodes(), lease), COMMAND_TIMEOUT_S)

@@ -16,14 +16,21 @@ from trizone.dynamo.errors import ApiError
 from trizone.dynamo.keys import index_partition_hash, row_key
 from trizone.dynamo.table import Table
 from trizone.dynamo.values import canonical_item
+from trizone.router.admin.command_routes import SPLIT_NEEDS_OPERATOR, may_order_splits
 from trizone.router.core.catalog import RouterCatalog
 
 SPLIT_SECONDS: Final = 50.0
 POLL_SECONDS: Final = 0.02
 
 
-async def split_shards(fault: Fault, catalog: RouterCatalog) -> None:
-    """Split the fault's partitions, and wait until the catalog lists their children. Raises FaultError."""
+async def split_shards(fault: Fault, catalog: RouterCatalog, *, has_role: bool) -> None:
+    """Split the fault's partitions, and wait until the catalog lists their children. Raises FaultError.
+
+    `has_role`: a certificate limits this process to the calls of a router.
+    """
+    if not may_order_splits(has_role=has_role):
+        remedy = "run trizone partition split, and name the cluster with --config or --data"
+        raise FaultError(f"With {SPLIT_NEEDS_OPERATOR}, which a fault lacks; {remedy}.")
     try:
         parents = _parents(fault, catalog.table(str(fault.table)), catalog.topology)
         jobs = {f"{SPLIT_JOB}-{parent.id}-{catalog.topology.version}": parent for parent in parents}

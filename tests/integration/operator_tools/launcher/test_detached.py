@@ -9,6 +9,7 @@ import signal
 import subprocess
 from pathlib import Path
 from types import SimpleNamespace
+from unittest.mock import patch
 
 import boto3
 import pytest
@@ -19,6 +20,7 @@ from tests.support.waiting import eventually
 from trizone.__main__ import main
 from trizone.cluster.clients.commands import ManageNodes, SplitPartition, ThrottleTable
 from trizone.errors import ClientError
+from trizone.faults import FaultError, Faults
 from trizone.toolkit.client.cluster_client import ClusterClient
 from trizone.toolkit.client.target import Endpoint, SettingsFiles
 from trizone.toolkit.local.data_directory import DataDirectory
@@ -227,5 +229,7 @@ def test_with_mutual_tls_a_router_runs_only_the_commands_of_its_role(cluster, mo
     assert len(remote.run(ManageNodes())[0]) == 3
     with pytest.raises(ClientError, match="needs the operator's certificate; name the cluster with --config"):
         remote.run(SplitPartition(LONG_NAME))
+    with patch.dict(os.environ, variables), pytest.raises(FaultError, match="needs the operator's certificate, which"):
+        Faults(cluster.url).split_shards(LONG_NAME)
     configured = ClusterClient(SettingsFiles([f"{cluster.data}/config/router-1.toml"]), cluster.keys)
     assert configured.router.hot_keys(LONG_NAME)
