@@ -70,6 +70,7 @@ from trizone.storagenode.endpoints import Endpoints
 from trizone.storagenode.events import NodeEvents
 from trizone.storagenode.feeds.archive_feed import ArchiveFeeds
 from trizone.storagenode.feeds.feeds import Feeds
+from trizone.storagenode.feeds.shard_rollover import ShardRollover
 from trizone.storagenode.impairment.blame import Blame
 from trizone.storagenode.impairment.meter import Meter
 from trizone.storagenode.impairment.monitor import ImpairmentMonitor
@@ -436,13 +437,16 @@ class StorageNode:
             self.transport, PushedCatalog(topology), clock, settings.cluster_id, name=settings.name
         )
         self.snapshots = Snapshots(parts)
-        self.upkeep = NodeUpkeep(parts, self.snapshots, self.calls, self._seams.disk, self._seams.checkpoints)
+        seams, shard_seconds = self._seams, settings.stream_shard_seconds
+        rollover = ShardRollover(clock, parts.replicas.__iter__, topology, shard_seconds, settings.stream_retention)
+        self.upkeep = NodeUpkeep(
+            parts, self.snapshots, self.calls, seams.disk, seams.checkpoints, rollover.before_write
+        )
         self.load_checks = LoadChecks(parts)
         self.disk_meter = DiskMeter(parts, self._seams.list_sizes)
-        seams = self._seams
         scratch = Scratch(seams.disk, settings.data, parts.executor, seams.random, settings.disk_reserve_bytes)
         self.room, self.blame = RecoveryRoom(parts, seams.disk, self.report_soon), Blame(parts)
-        self.feeds = Feeds(parts, self.calls, self.report_soon, scratch, self.blame, self.upkeep.stale_items)
+        self.feeds = Feeds(parts, self.calls, self.report_soon, scratch, self.blame, self.upkeep.stale_items, rollover)
         self.splits = Splits(parts, self.snapshots.copier, lambda: self.registry, self.elections.beat_soon)
         self.encrypting = Encrypting(parts, self.snapshots, self.splits.copies)
         self._loops += [
@@ -546,9 +550,7 @@ class StorageNode:
         eventual, feeds, load = EventualReads(parts), self.feeds, self.load
         reads = ReadHandler(load, feeds.regions, feeds.indexes, archive, self.stream_waits, self.searches, eventual)
         gate, rewinding = GrowthGate(self.blame, self.feeds.indexes), self.upkeep.rewinding
-        writes = WriteHandler(
-            clock, tasks, parts.reader, pressure, gate, replicas.get, lambda: self.log.pending_bytes, rewinding
-        )
+        writes = WriteHandler(parts, pressure, gate, lambda: self.log.pending_bytes, rewinding, feeds.rollover)
         lazy, expects = self.registry if self._seams.lazy_partitions else None, self.splits.participants.expects
         stale_items = self.upkeep.stale_items
         groups = GroupedReads(parts, replicas.get if lazy is None else lazy.find_or_open, eventual, stale_items)

@@ -90,7 +90,7 @@ HEAD = """\
 To change a setting, pass it to `trizone up` at every start, or put it in a process's settings file:
 
 ```sh
-trizone up --set stream_retention=3600
+trizone up --set stream_retention=172800
 trizone storagenode --config cluster.toml --config node.toml
 ```
 

@@ -15,10 +15,11 @@ from typing import NamedTuple
 from trizone.cluster.catalog.topology import Partition
 from trizone.cluster.failures import error_of
 from trizone.cluster.requests.call import Call
+from trizone.cluster.requests.stream_gaps import has_gap
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.table import Table, TableStream
 from trizone.router.core.context import RequestContext
-from trizone.router.streams.identifiers import GET_RECORDS_BYTES_MAX, RecordPosition, shard_start
+from trizone.router.streams.identifiers import GET_RECORDS_BYTES_MAX, HORIZON, RecordPosition, shard_start
 from trizone.router.streams.partitions import find_partition, find_shard, lacks_stream, read_partitions
 from trizone.router.streams.shard_ids import FIRST, first_after, shard_id
 
@@ -43,7 +44,7 @@ class ListedShard(NamedTuple):
 class ShardPage(NamedTuple):
     """The records of one read, and the position at which to continue.
 
-    `next` is None at the end of a closed shard. `at_head`: no record follows yet. `trimmed`: the wanted position has
+    `next` is None at the end of a closed shard. `at_head`: no record follows yet. `trimmed`: a wanted record has
     expired, so the records are the oldest ones left. `lacks_start`: the same for a read from the horizon.
     """
 
@@ -135,9 +136,8 @@ async def read_shard(
     # `reply.end` is 0 while the shard is open.
     goes_on = reply.known and not 0 < reply.end <= reply.next_position
     following = RecordPosition(reply.next_position, reply.next_number) if goes_on else None
-    # A place from before a forced recovery can lie below the whole shard, although none of it has expired.
-    has_expired = reply.first < reply.trimmed
-    trimmed, lacks_start = has_expired and 0 < place.position <= reply.trimmed, has_expired and not place.position
+    lacks_records = has_gap(reply, *place)
+    trimmed, lacks_start = lacks_records and place != HORIZON, lacks_records and place == HORIZON
     return ShardPage(reply.records, following, reply.next_position > reply.applied, trimmed, lacks_start)
 
 

@@ -38,6 +38,8 @@ class Feed:
         self.reader = reader
         self.is_deferred = False
         """Whether the feed reads nothing until somebody needs its changes, or the loop's next tick."""
+        self.is_expiring = False
+        """Whether `expire` has taken only a step, and must be called again soon."""
 
     @property
     def confirmed(self) -> int:

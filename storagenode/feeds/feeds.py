@@ -42,6 +42,7 @@ class Feeds:
         scratch: Scratch,
         blame: Blame,
         stale_items: StaleItemGuard,
+        rollover: ShardRollover,
     ) -> None:
         settings, clock, replicas = parts.settings, parts.clock, parts.replicas.__iter__
         share = parts.level.shares[NodeJob.OWN_JOBS]
@@ -49,11 +50,9 @@ class Feeds:
         self._delete_leftovers = partial(delete_leftovers, clock, replicas, share)
         self.indexes = Propagation(self.loop, clock, requests, BlockFills(requests, parts.tasks, share, scratch))
         self.regions = Regions(self.loop, parts, stale_items, blame.stops)
-        trimming = partial(open_trimming, clock, blame.must_yield)
+        trimming = partial(open_trimming, clock, parts.topology, blame.must_yield)
         self.loop.register(STREAM, Consumer(trimming, retention=settings.stream_retention))
-        self.rollover = ShardRollover(
-            clock, replicas, parts.topology, settings.stream_shard_seconds, settings.stream_retention
-        )
+        self.rollover = rollover
 
     async def run(self) -> None:
         """Follow changes until cancelled."""

@@ -62,6 +62,8 @@ TOUCH_COST: Final = 20
 CHECKS_PER_RETENTION: Final = 10
 EXPIRY_INTERVAL_MAX_S: Final = 60.0
 """Old changes are expired `CHECKS_PER_RETENTION` times in the shortest retention, and at least this often."""
+EXPIRY_PAUSE_RATIO, EXPIRY_PAUSE_MIN_S = 2, 0.001
+"""After a step of an unfinished expiry, clients get the event loop for so many times as long, and at least so long."""
 _WORK: Final = {
     INDEX: ReplicaWork.INDEX_FEED,
     REGION: ReplicaWork.REGION_FEED,
@@ -184,8 +186,8 @@ class ReaderLoop:
         async with asyncio.TaskGroup() as group:
             group.create_task(self._run_woken())
             group.create_task(self._run_paused())
-            group.create_task(self._run_every(TICK_INTERVAL_S, self.tick))
-            group.create_task(self._run_every(expiry_interval_s, self.expire, self._expect_expiry))
+            group.create_task(self._run_ticks())
+            group.create_task(self._run_expiry(expiry_interval_s))
 
     async def _run_woken(self) -> None:
         """Advance the woken partitions, and yield to the event loop after each turn."""
@@ -208,21 +210,32 @@ class ReaderLoop:
             for hosted in paused:
                 self.wake(hosted)
 
-    async def _run_every(
-        self,
-        seconds: float,
-        visit: Callable[[HostedReplica], None],
-        forecast: Callable[[HostedReplica, RowProbe], None] | None = None,
-    ) -> None:
-        """Call `visit` at this interval for each partition that has open feeds or should have them."""
+    async def _run_ticks(self) -> None:
         while True:
-            await asyncio.sleep(seconds)
-            leaders = [hosted for hosted in self._replicas() if hosted.partition.readers and hosted.serving]
-            for hosted in dict.fromkeys((*self._led, *leaders)):
-                if forecast is not None:
-                    await hosted.pages.fetch(hosted.store, partial(forecast, hosted))
-                self._visit(hosted, visit)
+            await asyncio.sleep(TICK_INTERVAL_S)
+            for hosted in self._with_feeds():
+                self._visit(hosted, self.tick)
                 await asyncio.sleep(0)
+
+    async def _run_expiry(self, interval_s: float) -> None:
+        """Expire old changes at this interval. Partitions that need several steps take turns, with pauses."""
+        while True:
+            await asyncio.sleep(interval_s)
+            waiting, next_round = deque(self._with_feeds()), self._clock.boottime() + interval_s
+            while waiting:
+                hosted = waiting.popleft()
+                await hosted.pages.fetch(hosted.store, partial(self._expect_expiry, hosted))
+                began = self._clock.boottime()
+                self._visit(hosted, self.expire)
+                if self.is_expiring(hosted) and began < next_round:  # otherwise it goes on in that round
+                    waiting.append(hosted)
+                    await asyncio.sleep(max(EXPIRY_PAUSE_MIN_S, EXPIRY_PAUSE_RATIO * (self._clock.boottime() - began)))
+                await asyncio.sleep(0)
+
+    def _with_feeds(self) -> list[HostedReplica]:
+        """Return the partitions that have open feeds or should have them."""
+        leaders = [hosted for hosted in self._replicas() if hosted.partition.readers and hosted.serving]
+        return list(dict.fromkeys((*self._led, *leaders)))
 
     def _visit(self, hosted: HostedReplica, visit: Callable[[HostedReplica], object]) -> None:
         try:
@@ -307,6 +320,10 @@ class ReaderLoop:
                     hosted.propose(entry)
             except Exception as error:
                 self.failed(hosted, [each.feed.reader], error)
+
+    def is_expiring(self, hosted: HostedReplica) -> bool:
+        """Return whether `expire` has more to do for this partition."""
+        return may_delete_by_age(self._clock) and any(feed.is_expiring for feed in self.feeds(hosted))
 
     def _expect_expiry(self, hosted: HostedReplica, probe: RowProbe) -> None:
         for each in self._led[hosted].readers.values() if hosted in self._led else ():

@@ -8,8 +8,11 @@ time at which it opened, in milliseconds, except that a stream's first shard is 
 from __future__ import annotations
 
 import asyncio
+import logging
 from collections.abc import Callable, Iterable
-from itertools import pairwise
+from contextlib import closing
+from itertools import islice, pairwise
+from weakref import WeakKeyDictionary
 
 from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.features import Feature
@@ -25,7 +28,7 @@ from trizone.storagenode.state.changes.stream_shards import (
     encode_shards,
     find_shard,
     newest_shard,
-    shards_from,
+    stored_shards,
 )
 from trizone.storagenode.state.changes.streams import has_changes, place_of_time
 from trizone.storagenode.state.clock_history import is_future
@@ -35,6 +38,12 @@ CHECKS_PER_LIFETIME = 4
 CHECK_SECONDS_MAX = 60.0
 EXPIRED_MAX = 256
 """Shards that one entry removes."""
+SHORT_RETENTION = (
+    "stream_retention (%g s) is below stream_shard_seconds (%g s), so records expire in open shards. AWS's consumers "
+    "may then skip the rest of a shard in which they have lost a record: set stream_shard_seconds below the retention"
+)
+
+_log = logging.getLogger(__name__)
 
 
 class ShardRollover:
@@ -53,12 +62,31 @@ class ShardRollover:
         self._topology = topology
         self._lifetime = lifetime
         self._retention = retention
+        self._interval_s = min(CHECK_SECONDS_MAX, lifetime / CHECKS_PER_LIFETIME)
+        self._checked_ms: WeakKeyDictionary[HostedReplica, int] = WeakKeyDictionary()  # by `before_write`
 
     async def run(self) -> None:
         """Check all streams at intervals, until cancelled."""
+        if self._retention < self._lifetime:
+            _log.info(SHORT_RETENTION, self._retention, self._lifetime)
         while True:
-            await asyncio.sleep(min(CHECK_SECONDS_MAX, self._lifetime / CHECKS_PER_LIFETIME))
+            await asyncio.sleep(self._interval_s)
             await self.check_all()
+
+    def before_write(self, hosted: HostedReplica, wall_ms: int) -> None:
+        """Close a leader's overdue shards ahead of its next entry, as after a long stop.
+
+        The write does not wait. While the time is in doubt, its record goes into the old shard.
+        """
+        if abs(wall_ms - self._checked_ms.get(hosted, 0)) < self._interval_s * 1000:
+            return
+        if not (may_delete_by_age(self._clock) and self._topology().enabled(Feature.CLOSING_SHARDS)):
+            return
+        self._checked_ms[hosted] = wall_ms
+        for stream, known in _streams_of(hosted):
+            newest = newest_shard(hosted.store, stream.label)
+            if not known.end and (newest or stream.enabled_ms) < wall_ms - self._lifetime * 1000:
+                hosted.propose(encode_shards(ShardsCommand(stream.label, wall_ms, newest)))
 
     async def check_all(self) -> None:
         """Propose what is due now."""
@@ -75,11 +103,17 @@ class ShardRollover:
                 await asyncio.sleep(0)
 
     def _check(self, hosted: HostedReplica) -> None:
-        schema, now = hosted.partition.applied_schema, self._clock.wall()
-        for stream in schema.stored_streams if schema is not None else ():
-            known = hosted.partition.readers.streams.get(stream.label)
-            if known and (command := due(hosted.store, stream, known, now, self._lifetime, self._retention)):
+        now = self._clock.wall()
+        for stream, known in _streams_of(hosted):
+            if command := due(hosted.store, stream, known, now, self._lifetime, self._retention):
                 hosted.propose(encode_shards(command))
+
+
+def _streams_of(hosted: HostedReplica) -> list[tuple[TableStream, StreamRange]]:
+    """Return the streams that both the table's definition and the partition know."""
+    schema, ranges = hosted.partition.applied_schema, hosted.partition.readers.streams
+    streams = () if schema is None else schema.stored_streams
+    return [(stream, ranges[stream.label]) for stream in streams if stream.label in ranges]
 
 
 def due(
@@ -99,7 +133,9 @@ def due(
         low, high = current.first + 1, store.applied().position + 1
         is_old = known.trimmed >= low or place_of_time(store, low, high, oldest_ms, now_ms) > low
     expired = []
-    for shard, child in pairwise(shards_from(store, stream.label, known, FIRST, EXPIRED_MAX + 1)):
+    with closing(stored_shards(store, stream.label, known, FIRST)) as shards:
+        oldest = list(islice(shards, EXPIRED_MAX + 1))
+    for shard, child in pairwise(oldest):
         if is_future(child.shard, now_ms):
             is_retained = known.trimmed < shard.end
         else:

@@ -11,36 +11,69 @@ log position, and `readers.span.end` is that of the seal. Both are 0 until then.
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Final
+from typing import Final, NamedTuple
 
+from trizone.cluster.catalog.topology import Topology
+from trizone.cluster.features import Feature
 from trizone.cluster.runtime.clock import Clock
 from trizone.dynamo.table import KINESIS_LABEL
 from trizone.storagenode.feeds.feed import Feed
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.state.changes.readers import Reader
+from trizone.storagenode.state.changes.stream_expiry import last_expired
 from trizone.storagenode.state.changes.stream_shards import newest_shard
-from trizone.storagenode.state.changes.streams import stream_of, trimmed_before
+from trizone.storagenode.state.changes.streams import search_last_record, stream_of, trimmed_before
 from trizone.storagenode.state.commands.indexes import encode_read
 from trizone.storagenode.storage.paging.probe import RowProbe
+from trizone.storagenode.storage.store import StoreRows
 
 LOW_SPACE_RETENTION_SECONDS: Final = 60.0
 """The retention of a Kinesis destination's stream while its table fills a disk. Nobody was promised more."""
+SEARCH_STEP_ENTRIES: Final = 64
+"""The entries without a record that one step of the search for the last expired record passes."""
+
+
+class _PendingTrim(NamedTuple):
+    """A trim up to `position`, for which no record was found from `high` on."""
+
+    position: int
+    high: int
 
 
 class StreamTrimming(Feed):
-    """Trims one stream of one partition."""
+    """Trims one stream of one partition. `names_records` says whether the entry may name the last expired record."""
 
-    def __init__(self, hosted: HostedReplica, reader: Reader, clock: Clock) -> None:
+    def __init__(
+        self, hosted: HostedReplica, reader: Reader, clock: Clock, names_records: Callable[[], bool] = lambda: True
+    ) -> None:
         super().__init__(hosted, reader)
         self._clock = clock
+        self._names_records = names_records
+        self._search: _PendingTrim | None = None
 
     def expire(self, before_ms: int) -> bytes | None:
-        """Return the entry that trims the records written before this time, or None if there are none."""
-        known = self.hosted.partition.readers.streams[self.reader.id]
-        now_ms = int(self._clock.wall() * 1000)
-        keep = self._lists_shards(before_ms, now_ms)
-        position = trimmed_before(self.hosted.store, known, before_ms, now_ms, keep=keep)
-        return encode_read({self.reader.name: position}) if position else None
+        """Return the entry that trims the records written before this time, or None if there are none.
+
+        If many writes without a record lie after the last of those, it takes several calls to find that one.
+        """
+        store, known = self.hosted.store, self.hosted.partition.readers.streams[self.reader.id]
+        search = self._search or self._begin_search(store, before_ms)
+        self._search, self.is_expiring = None, False
+        if search.position <= known.trimmed:
+            return None
+        positions = {self.reader.name: search.position}
+        if not self._names_records():
+            return encode_read(positions)
+        place, high = search_last_record(store, known.trimmed + 1, search.high, SEARCH_STEP_ENTRIES)
+        if high > known.trimmed + 1:
+            self._search, self.is_expiring = search._replace(high=high), True
+            return None
+        return encode_read(positions, place or last_expired(store, self.reader.id, known))
+
+    def _begin_search(self, store: StoreRows, before_ms: int) -> _PendingTrim:
+        known, now_ms = self.hosted.partition.readers.streams[self.reader.id], int(self._clock.wall() * 1000)
+        position = trimmed_before(store, known, before_ms, now_ms, keep=self._lists_shards(before_ms, now_ms))
+        return _PendingTrim(position, position + 1)
 
     def give_up(self) -> bytes | None:
         """Return the entry that trims all records of an ended stream that its table no longer lists."""
@@ -51,7 +84,8 @@ class StreamTrimming(Feed):
     def expect_expiry(self, before_ms: int, probe: RowProbe) -> None:
         """Rehearse the search for the last record to trim."""
         known = self.hosted.partition.readers.streams[self.reader.id]
-        trimmed_before(probe.rehearsal, known, before_ms, int(self._clock.wall() * 1000), keep=False)
+        search = self._search or self._begin_search(probe.rehearsal, before_ms)
+        search_last_record(probe.rehearsal, known.trimmed + 1, search.high, SEARCH_STEP_ENTRIES)
 
     def _lists_shards(self, before_ms: int, now_ms: int) -> bool:
         """Whether a stream that has ended here has shards that clients must still find, even if they are empty."""
@@ -72,9 +106,14 @@ class DestinationTrimming(StreamTrimming):
     """Trims the stream of a Kinesis destination, early if `must_yield` says so of the partition."""
 
     def __init__(
-        self, hosted: HostedReplica, reader: Reader, clock: Clock, must_yield: Callable[[HostedReplica], bool]
+        self,
+        hosted: HostedReplica,
+        reader: Reader,
+        clock: Clock,
+        names_records: Callable[[], bool],
+        must_yield: Callable[[HostedReplica], bool],
     ) -> None:
-        super().__init__(hosted, reader, clock)
+        super().__init__(hosted, reader, clock, names_records)
         self._must_yield = must_yield
 
     def expire(self, before_ms: int) -> bytes | None:
@@ -87,9 +126,17 @@ class DestinationTrimming(StreamTrimming):
 
 
 def open_trimming(
-    clock: Clock, must_yield: Callable[[HostedReplica], bool], hosted: HostedReplica, reader: Reader
+    clock: Clock,
+    topology: Callable[[], Topology],
+    must_yield: Callable[[HostedReplica], bool],
+    hosted: HostedReplica,
+    reader: Reader,
 ) -> StreamTrimming:
     """The feed for a stream of either kind."""
+
+    def names_records() -> bool:
+        return topology().enabled(Feature.EXPIRED_RECORDS)
+
     if reader.id.startswith(KINESIS_LABEL):
-        return DestinationTrimming(hosted, reader, clock, must_yield)
-    return StreamTrimming(hosted, reader, clock)
+        return DestinationTrimming(hosted, reader, clock, names_records, must_yield)
+    return StreamTrimming(hosted, reader, clock, names_records)

@@ -11,6 +11,7 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Final
 
+from trizone.cluster.requests.stream_gaps import has_gap
 from trizone.cluster.runtime.clock import Clock
 from trizone.cluster.wire import storage_pb2
 from trizone.storagenode.connections.router_connection import Responder
@@ -36,11 +37,12 @@ class _HeldRead:
 def finds_nothing(request: storage_pb2.ReadStream, reply: storage_pb2.StreamReply) -> bool:
     """Return whether the shard is open, and has neither records nor a gap at the wanted position.
 
-    All numbers are log positions. `end` is 0 while the shard is open. No record lies beyond `applied`, and those up to
-    `trimmed` are gone, which is a gap for a request that names one of them.
+    All numbers are log positions. `end` is 0 while the shard is open. No record lies beyond `applied`. Position 0 asks
+    for the oldest record that is left, so it has no gap.
     """
     is_open = reply.known and not (reply.no_shard or reply.end)
-    return is_open and reply.next_position > reply.applied and not 0 < request.position <= reply.trimmed
+    lacks_records = request.position > 0 and has_gap(reply, request.position, request.number)
+    return is_open and reply.next_position > reply.applied and not lacks_records
 
 
 class StreamWaits:

@@ -10,15 +10,14 @@ from collections.abc import Callable
 from weakref import WeakSet
 
 from trizone.cluster.failures import failure_of
-from trizone.cluster.runtime.clock import Clock
-from trizone.cluster.runtime.tasks import Tasks
 from trizone.dynamo.errors import reply_trimmed
 from trizone.storagenode.connections.router_connection import Responder
 from trizone.storagenode.core.log_errors import LogCorrupt, LogTrimmed
 from trizone.storagenode.core.store_errors import StoreError
+from trizone.storagenode.feeds.shard_rollover import ShardRollover
 from trizone.storagenode.impairment.space_pressure import Pressure
-from trizone.storagenode.log.reader import EntryReader
 from trizone.storagenode.replicas.hosted import HostedReplica
+from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.replicas.pending_answers import PendingAnswers
 from trizone.storagenode.serving.growth_gate import GrowthGate
 from trizone.storagenode.serving.parts import Defer, responder_for_part
@@ -43,20 +42,19 @@ class WriteHandler:
 
     def __init__(
         self,
-        clock: Clock,
-        tasks: Tasks,
-        log: EntryReader,
+        parts: NodeParts,
         pressure: Pressure,
         gate: GrowthGate,
-        find: Callable[[int], HostedReplica | None],
         unflushed_bytes: Callable[[], int],
         rewinding: Rewinding,
+        rollover: ShardRollover,
     ) -> None:
         self._rewinding = rewinding
-        self._find = find
-        self._clock = clock
-        self._tasks = tasks
-        self._log = log
+        self._rollover = rollover
+        self._find = parts.replicas.get
+        self._clock = parts.clock
+        self._tasks = parts.tasks
+        self._log = parts.reader
         self._pressure = pressure
         self._gate = gate
         self._unflushed_bytes = unflushed_bytes
@@ -95,6 +93,8 @@ class WriteHandler:
                 return False
         wall_ms = int(self._clock.wall() * 1000)
         self._rewinding.check(hosted, wall_ms)
+        if hosted.partition.readers.streams:
+            self._rollover.before_write(hosted, wall_ms)
         proposals = hosted.proposals
         position = proposals.next_position
         decision = hosted.partition.decide(request, wall_ms, position, responder.first, self._rewinding.is_enabled)

@@ -30,7 +30,7 @@ from trizone.replication.messages import NORMAL, Entry
 from trizone.storagenode.state import expiry as expiries
 from trizone.storagenode.state.attestations import save_attestations
 from trizone.storagenode.state.blocks import save_fence
-from trizone.storagenode.state.changes import stream_jumps, stream_shards
+from trizone.storagenode.state.changes import stream_expiry, stream_jumps, stream_shards
 from trizone.storagenode.state.changes.readers import ChangeReaders
 from trizone.storagenode.state.clock_history import (
     ClockHistory,
@@ -205,6 +205,7 @@ class WriteBatchBuilder:
                     self._store.keys.require()
                     self.batch.encrypts |= is_first
                 self._set_readers(self.readers.with_schema(self.schema, position, self.batch, first=is_first))
+                stream_expiry.remove_unlisted(self.schema, self._store, self.batch)
                 if self.readers.streams:
                     self._close_missed_shards(self.schema, position)
                 self.expiry = expiries.with_schema(self.expiry, self.schema, position, self.batch, first=is_first)
@@ -369,6 +370,8 @@ class WriteBatchBuilder:
                 self._stamp = max(self._stamp, stamp)
                 self.sources[command.source] = command.position
             case ReadCommand():
+                if command.last_expired is not None:
+                    stream_expiry.save(command.last_expired, command.positions, self.readers.streams, self.batch)
                 self._set_readers(self.readers.read(command, self.batch))
                 if not command.positions:  # it only deletes old change rows (`feeds/leftovers.py`)
                     self.batch.passed_changes += LEFTOVER_ROWS

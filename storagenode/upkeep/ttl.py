@@ -13,6 +13,7 @@ that the replica is a serving leader that no split is closing. Both can change a
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Callable
 from functools import partial
 from typing import Final
 
@@ -40,9 +41,20 @@ CATCH_UP_POLLS: Final = 200
 
 
 class TimeToLive:
-    """The background loop that sweeps a node's partitions for expired items every `interval` seconds."""
+    """The background loop that sweeps a node's partitions for expired items every `interval` seconds.
 
-    def __init__(self, clock: Clock, replicas: ReplicaDirectory, interval: float, guard: ExpiryGuard) -> None:
+    `before_write` is called with a leader and the time in milliseconds, ahead of each batch of deletes.
+    """
+
+    def __init__(
+        self,
+        clock: Clock,
+        replicas: ReplicaDirectory,
+        interval: float,
+        guard: ExpiryGuard,
+        before_write: Callable[[HostedReplica, int], None],
+    ) -> None:
+        self._before_write = before_write
         self._guard = guard
         self._clock = clock
         self._watchlist = replicas.watchlist(lambda hosted: hosted.partition.expiry is not None)
@@ -123,7 +135,9 @@ class TimeToLive:
             keys = row_keys(rows)
             spared = {key for key in keys if spares and key not in spared_before and self._is_fresh(hosted, key)}
             self._spared.setdefault(hosted.partition_id, set()).update(spared)
-            _expire(hosted, [key for key in keys if key not in spared], int(self._clock.wall() * 1000))
+            wall_ms = int(self._clock.wall() * 1000)
+            self._before_write(hosted, wall_ms)
+            _expire(hosted, [key for key in keys if key not in spared], wall_ms)
             after = rows[-1]
             if hosted.pages.is_cold and not await _catches_up(hosted):
                 return False

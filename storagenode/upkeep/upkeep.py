@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from functools import partial
 
 from trizone.cluster.requests.executor import Executor
 from trizone.cluster.runtime.disk import Disk
+from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.snapshots.snapshots import Snapshots
 from trizone.storagenode.storage.checkpoints.schedule import Schedule
@@ -28,14 +30,23 @@ class NodeUpkeep:
     """The maintenance jobs of one node, which runs each function in `loops` as a task.
 
     `calls` sends requests to other partitions. `schedule` decides when stores are synced, unless the node is ephemeral.
+    `before_write` precedes the deletes of expired items.
     """
 
-    def __init__(self, parts: NodeParts, snapshots: Snapshots, calls: Executor, disk: Disk, schedule: Schedule) -> None:
+    def __init__(
+        self,
+        parts: NodeParts,
+        snapshots: Snapshots,
+        calls: Executor,
+        disk: Disk,
+        schedule: Schedule,
+        before_write: Callable[[HostedReplica, int], None],
+    ) -> None:
         self.repairs = Repairs(parts, snapshots.copier, snapshots.installer)
         self.scrub = Scrub(parts, self.repairs, disk)
         self.settling = TransactionResolver(parts, calls)
         guard = ExpiryGuard(parts.clock, parts.topology, parts.settings.region_retention)
-        self.expiry = TimeToLive(parts.clock, parts.replicas, parts.settings.ttl_sweep_interval, guard)
+        self.expiry = TimeToLive(parts.clock, parts.replicas, parts.settings.ttl_sweep_interval, guard, before_write)
         self.region_start = RegionStart(parts)
         self.stale_items = StaleItemGuard(parts, self.region_start)
         self.halts = Halts(parts, snapshots)

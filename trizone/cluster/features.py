@@ -194,6 +194,9 @@ class Feature(IntEnum):
     GETS_BY_NODE = 53
     """A `Gets` request has keys of several partitions, and a projection."""
 
+    EXPIRED_RECORDS = 54
+    """The entry that trims a stream names its last expired record, which replicas store."""
+
 
 SUPPORTED_LEVEL = int(max(Feature))
 """The highest level that this version can read."""

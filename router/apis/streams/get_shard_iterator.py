@@ -1,8 +1,8 @@
 """GetShardIterator: asks the shard's partition for its bounds, and encodes the requested position in an iterator.
 
 The node's reply has positions in the partition's log. The shard's records lie above `first` and below `end`, which is 0
-while it is open. All acknowledged writes are at or below `applied`, and the records up to `trimmed` have expired. One
-position may have several records, which `number` counts.
+while it is open. All acknowledged writes are at or below `applied`. One position may have several records, which
+`number` counts.
 """
 
 from __future__ import annotations
@@ -13,6 +13,7 @@ import orjson
 
 from trizone.api.tables.table_checks import INVALID
 from trizone.cluster.catalog.recoveries import STREAM_JUMP
+from trizone.cluster.requests.stream_gaps import has_gap
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import ApiError, resource_not_found, validation
 from trizone.dynamo.strict import StrictRule
@@ -97,9 +98,11 @@ def _at_sequence(sequence: str, reply: storage_pb2.StreamReply, *, after: bool) 
         place, after = RecordPosition(reply.first + 1), False
     if place is None or not reply.first < place.position <= max(reply.end or reply.applied + 1, reply.first + 1):
         raise validation(f"Invalid SequenceNumber: {sequence} is not in the range of the shard")
-    if place.position <= reply.trimmed:
+    if after:
+        place = place._replace(number=place.number + 1)
+    if has_gap(reply, *place):
         raise trimmed_data()
-    return place._replace(number=place.number + 1) if after else place
+    return place
 
 
 SPEC = OperationSpec(plan, on_stream, "data")

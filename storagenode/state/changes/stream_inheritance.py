@@ -8,8 +8,10 @@ opened, in milliseconds, except that a stream's very first shard has the id 0.
 from __future__ import annotations
 
 from trizone.dynamo.table import decode_table
-from trizone.storagenode.state.changes import stream_ranges, stream_shards
+from trizone.storagenode.state.changes import stream_expiry, stream_ranges, stream_shards
 from trizone.storagenode.storage.store import SCHEMA, WriteBatch
+
+_STREAM_ROWS = (stream_ranges.STREAM, stream_shards.SHARD_ROW, stream_shards.NEWEST_ROW, stream_expiry.EXPIRED_ROW)
 
 
 def inherit_stream(batch: WriteBatch, position: int, wall_ms: int) -> None:
@@ -19,7 +21,7 @@ def inherit_stream(batch: WriteBatch, position: int, wall_ms: int) -> None:
     # Note the parent's newest shard of each stream, and then delete all of its stream rows.
     parent_shards = [stream_shards.opened_in(batch, stream.label) for stream in streams]
     for name in batch.meta:
-        if name.startswith((stream_ranges.STREAM, stream_shards.SHARD_ROW, stream_shards.NEWEST_ROW)):
+        if name.startswith(_STREAM_ROWS):
             batch.meta[name] = None
     for stream, parent_shard in zip(streams, parent_shards, strict=True):
         stream_ranges.with_current({}, [stream.label], position, batch)  # adds the row that starts the stream here

@@ -111,7 +111,7 @@ def in_shown_positions(store: StoreRows, reply: storage_pb2.StreamReply) -> stor
             if offset := max((each.offset for each in jumps if each.after < position), default=0):
                 setattr(message, field, position + offset)
 
-    show(reply, "first", "end", "trimmed", "applied", "next_position")
+    show(reply, "first", "end", "trimmed", "expired_position", "applied", "next_position")
     for record in reply.records:
         show(record, "position")
     for shard in reply.shards:

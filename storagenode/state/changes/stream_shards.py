@@ -17,9 +17,10 @@ numbers in brackets are sizes in bytes.
 from __future__ import annotations
 
 import struct
+from collections.abc import Generator
 from contextlib import closing
 from dataclasses import dataclass
-from itertools import islice
+from itertools import chain, islice, pairwise
 from typing import Final, NamedTuple
 
 from trizone.storagenode.state.changes.stream_ranges import StreamRange, StreamRanges
@@ -103,7 +104,7 @@ def opened_in(batch: WriteBatch, label: str) -> int:
 def remove_all(label: str, store: StoreRows, batch: WriteBatch) -> None:
     """Remove the rows of a stream that is gone."""
     if opened_in(batch, label) or newest_shard(store, label):  # a stream with only shard 0 has no rows
-        stored = [_name(label, shard) for shard, _, _ in _rows(store, label, FIRST, None)]
+        stored = [_name(label, shard) for shard, _, _ in _rows(store, label, FIRST)]
         pending = [name for name in batch.meta if _name(label, FIRST) <= name < _name(label, _LAST)]
         batch.meta.update(dict.fromkeys((*stored, *pending, _newest_name(label))))
 
@@ -115,25 +116,44 @@ def newest_shard(store: StoreRows, label: str) -> int:
 
 
 def shards_from(store: StoreRows, label: str, known: StreamRange, start: int, limit: int) -> list[Shard]:
-    """Up to `limit` shards that opened at `start` or later, oldest first."""
-    if newest_shard(store, label) == FIRST:
-        return [Shard(FIRST, FIRST, known.first, known.end)] if start == FIRST else []
-    rows = _rows(store, label, start, limit + 1)  # one more, since a shard ends where the next one opens
-    ends = [*(first for _, _, first in rows[1:]), known.end]
-    return [Shard(*row, end) for row, end in zip(rows[:limit], ends, strict=False)]
+    """Up to `limit` shards that opened at `start` or later, oldest first.
+
+    A shard has expired once a change of a later one has, even if its row is still there.
+    """
+    with closing(stored_shards(store, label, known, start)) as shards:
+        return list(islice((each for each in shards if not _has_expired(each, known)), limit))
 
 
 def find_shard(store: StoreRows, label: str, known: StreamRange, shard: int) -> Shard | None:
     """The shard, unless it has expired or never existed."""
-    return next((found for found in shards_from(store, label, known, shard, 1) if found.shard == shard), None)
+    with closing(stored_shards(store, label, known, shard)) as shards:
+        found = next(shards, None)
+    return None if found is None or found.shard != shard or _has_expired(found, known) else found
 
 
-def _rows(store: StoreRows, label: str, start: int, limit: int | None) -> list[tuple[int, int, int]]:
-    """Return (shard, parent, opening position) of up to `limit` stored shards from `start` on."""
+def stored_shards(store: StoreRows, label: str, known: StreamRange, start: int) -> Generator[Shard, None, None]:
+    """Yield the shards that opened at `start` or later, including expired ones that no entry has removed yet."""
+    if newest_shard(store, label) == FIRST:
+        if start == FIRST:
+            yield Shard(FIRST, FIRST, known.first, known.end)
+        return
+    with closing(_rows(store, label, start)) as rows:
+        # A shard ends where the next one opens, and the last one with the stream.
+        for row, (_, _, end) in pairwise(chain(rows, [(_LAST, _LAST, known.end)])):
+            yield Shard(*row, end)
+
+
+def _has_expired(shard: Shard, known: StreamRange) -> bool:
+    return 0 < shard.end <= known.trimmed
+
+
+def _rows(store: StoreRows, label: str, start: int) -> Generator[tuple[int, int, int], None, None]:
+    """Yield (shard, parent, opening position) of the stored shards from `start` on."""
     low, high = layout.meta_key(_name(label, start)), layout.meta_key(_name(label, _LAST))
     with closing(store.rows(low, high)) as rows:
-        found = [(key, _ROW.unpack(value)) for key, value in islice(rows, limit)]
-    return [(int.from_bytes(key[-8:], "big"), parent, first) for key, (parent, first) in found]
+        for key, value in rows:
+            parent, first = _ROW.unpack(value)
+            yield int.from_bytes(key[-8:], "big"), parent, first
 
 
 def _name(label: str, shard: int) -> bytes:

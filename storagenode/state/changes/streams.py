@@ -27,6 +27,7 @@ from trizone.dynamo.item import item_size
 from trizone.dynamo.keys import key_of
 from trizone.dynamo.table import Table, TableStream
 from trizone.dynamo.values import dump
+from trizone.storagenode.state.changes.stream_expiry import last_expired
 from trizone.storagenode.state.changes.stream_ranges import StreamRange, StreamRanges
 from trizone.storagenode.state.changes.stream_shards import find_shard, newest_shard, shards_from
 from trizone.storagenode.state.clock_history import load_history
@@ -54,11 +55,12 @@ def begin(
     """Return the shard's bounds and where reading begins, or the list of shards. Raises CorruptItem."""
     applied = store.applied().position
     known = ranges.get(request.label)
+    reply = storage_pb2.StreamReply(applied=applied)
+    reply.expired_position, reply.expired_number = last_expired(store, request.label, known)
     if known is None or stream_of(table, request.label) is None:
-        return storage_pb2.StreamReply(applied=applied, next_position=applied + 1)
-    reply = storage_pb2.StreamReply(
-        known=True, first=known.first, end=known.end, trimmed=known.trimmed, applied=applied
-    )
+        reply.next_position = applied + 1
+        return reply
+    reply.known, reply.first, reply.end, reply.trimmed = True, known.first, known.end, known.trimmed
     if request.list_shards:
         reply.rolled_over = bool(newest_shard(store, request.label))
         for each in shards_from(store, request.label, known, request.shard, request.list_shards):
@@ -149,15 +151,25 @@ def last_record(store: StoreRows, first: int, end: int, trimmed: int) -> tuple[i
 
     The position is `first` if there never was one, and `end` if it is trimmed or too far back.
     """
-    low, high = max(first, trimmed) + 1, end
-    for _ in range(UNCHANGED_ENTRIES_MAX):
+    low = max(first, trimmed) + 1
+    place, unsearched_below = search_last_record(store, low, end, UNCHANGED_ENTRIES_MAX)
+    return place or (first if unsearched_below <= low and trimmed <= first else end, 0)
+
+
+def search_last_record(store: StoreRows, low: int, high: int, entries: int) -> tuple[tuple[int, int] | None, int]:
+    """Search back for the last record from `low` and below `high`, through the rows of so many `entries`.
+
+    Return its position and number or None, and the `high` with which the search goes on. That is `low` once it is over.
+    Raises CorruptItem.
+    """
+    for _ in range(entries):
         if (position := _last_position_with_rows(store, low, high)) is None:
-            return first if trimmed <= first else end, 0
+            return None, low
         with closing(store.rows(layout.change_key(position), layout.change_key(position + 1))) as rows:
             if keys := [key for key, row in rows if _has_record(decode_change(row))]:
-                return layout.change_place(keys[-1])
+                return layout.change_place(keys[-1]), low
         high = position
-    return end, 0
+    return None, high
 
 
 def _last_position_with_rows(store: StoreRows, low: int, high: int) -> int | None:

@@ -8,7 +8,8 @@ Layout, little endian and with sizes in bytes, after one byte of format version 
 
 * INDEX_WRITE: source partition (8), its position (8), number of rows (4); for each row length of its key (2), length of
   the stored entry (4), size of the entry that was there (4), key and stored entry (dynamo.codec; none: the row goes).
-* READ: number of readers (2); for each length of its name (1), position (8) and name.
+* READ: number of readers (2); for each length of its name (1), position (8) and name. An entry that trims one
+  stream may end with the position (8) and number (4) of its last expired record.
 * TOUCH: id of the index's table (8), the stage (1), length of the last row key looked at (2), that key, then length (2)
   and bytes of each key touched. The stage is 1 for the last step, 2 if it opens a round of blocks, and otherwise 0.
 """
@@ -29,6 +30,7 @@ _FORMAT_VERSION = 1
 _INDEX_WRITE = struct.Struct("<BBQQI")
 _ROW = struct.Struct("<HII")
 _READ = struct.Struct("<BBH")
+_PLACE = struct.Struct("<QI")
 _READER = struct.Struct("<BQ")
 _TOUCH = struct.Struct("<BBQBH")
 _KEY = struct.Struct("<H")
@@ -56,6 +58,8 @@ class ReadCommand:
     """The cursors of change row readers, by name. A reader needs no row up to its cursor."""
 
     positions: Mapping[bytes, int]
+    last_expired: tuple[int, int] | None = None
+    """The position and number of the last record that the trimmed stream has lost (`changes/stream_expiry.py`)."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -93,11 +97,13 @@ def decode_index_write(payload: bytes) -> IndexWriteCommand:
     return IndexWriteCommand(source, position, tuple(rows))
 
 
-def encode_read(positions: Mapping[bytes, int]) -> bytes:
+def encode_read(positions: Mapping[bytes, int], last_expired: tuple[int, int] | None = None) -> bytes:
     """The payload of a READ entry."""
     parts = [_READ.pack(_FORMAT_VERSION, READ, len(positions))]
     for name, position in positions.items():
         parts += (_READER.pack(len(name), position), name)
+    if last_expired is not None:
+        parts.append(_PLACE.pack(*last_expired))
     return b"".join(parts)
 
 
@@ -109,7 +115,7 @@ def decode_read(payload: bytes) -> ReadCommand:
         length, position = _READER.unpack_from(payload, at)
         at += _READER.size + length
         positions[payload[at - length : at]] = position
-    return ReadCommand(positions)
+    return ReadCommand(positions, _PLACE.unpack_from(payload, at) if at < len(payload) else None)
 
 
 def encode_touch(index: int, keys: Sequence[bytes], through: bytes, *, done: bool, is_loading: bool = False) -> bytes:

@@ -39,6 +39,9 @@ async def advance_clock(clock: AdvancingClock, regions: Sequence[Services], seco
     outcome = "the clock has moved, but expiry is incomplete"
     for node, hosted in await _settled(regions, outcome, others_seconds=0):
         node.feeds.loop.expire(hosted)  # drops the stream records and other changes that are past their retention
+        while node.feeds.loop.is_expiring(hosted):
+            await asyncio.sleep(0)
+            node.feeds.loop.expire(hosted)
     # Sweep until no partition has work left. `spares=False` also deletes expired items that were only just written.
     while leaders := await _settled(regions, outcome, others_seconds=0):
         not_splitting = [(node, hosted) for node, hosted in leaders if hosted.partition.split is None]
