@@ -107,7 +107,10 @@ def _check(arguments: argparse.Namespace, command: list[str], up: UpOptions, opt
         """Return the command line that repeats only this trial."""
         return shlex.join((*words, f"--only={selector(trial)}", "--", *command))
 
-    return int(uvloop.run(check_program(command, up, options, session, repeat, needs_requests=arguments.ci)))
+    checking = check_program(
+        command, up, options, session, repeat, needs_requests=arguments.ci, needs_repeats=arguments.fail_on_unrepeated
+    )
+    return int(uvloop.run(checking))
 
 
 def _without_check_options(words: list[str]) -> list[str]:

@@ -105,6 +105,11 @@ def define_run(run: Parser) -> None:
     run.add_argument("--sarif", type=Path, metavar="FILE", help="write the findings as SARIF (default: none)")
     run.add_argument("--fail-on-race", action="store_true", help="fail the check for a confirmed race; needs --pytest")
     run.add_argument(
+        "--fail-on-unrepeated",
+        action="store_true",
+        help="fail the check if its reruns do not repeat the first run's requests",
+    )
+    run.add_argument(
         "--baseline", type=Path, metavar="FILE", help="accept the findings of this earlier report (default: none)"
     )
     run.add_argument(
@@ -395,11 +400,13 @@ def _run_program(arguments: argparse.Namespace) -> int:
     """Run the command of `trizone run`, and return its exit code."""
     command = arguments.program[1:] if arguments.program[:1] == ["--"] else arguments.program
     if not arguments.check:
-        for name in ("report", "sarif", "baseline", "only", "fail_on_race"):
+        for name in ("report", "sarif", "baseline", "only", "fail_on_race", "fail_on_unrepeated"):
             if getattr(arguments, name):
                 raise CommandError(f"--{name.replace('_', '-')} needs --check.")
     if arguments.fail_on_race and not arguments.pytest:
         raise CommandError("--fail-on-race needs --pytest, because the check finds races only there.")
+    if arguments.fail_on_unrepeated and arguments.pytest:
+        raise CommandError("--fail-on-unrepeated does not go with --pytest, where the check reruns each test itself.")
     if arguments.pytest:
         return _run_pytest(arguments, command)
     with without_garbage_collection():

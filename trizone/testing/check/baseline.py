@@ -10,6 +10,10 @@ rules is *deferred*: it is reported, but does not fail the check. Releases 0.4.0
 passed all their trials, so those count as new. Release 0.6.0 did not see the modules that it took for helpers of tests,
 so under its reports their findings are deferred too.
 
+Without a file, an entry names a shape of request. Up to release 0.6.0 it had no terms, and so stands for all sites that
+differ only behind their placeholders. A site that such a report has seen may also have one run's name of a table. If
+its reruns have missed a site, as under Go's cache of results, a finding there is deferred.
+
 A run may cover only some tests, and no runner says so reliably. A report that replaces the baseline therefore keeps
 what the run has not reached, as long as the call is still in the source. Such a site keeps its version of the rules.
 
@@ -29,6 +33,7 @@ from typing import Any, NamedTuple
 from trizone.cluster.runtime.text_decoding import decode_text, read_limited
 from trizone.testing.check.model import KINDS, CallSite, Kind
 from trizone.testing.check.report import KeptSite
+from trizone.testing.check.request_shapes import are_alike, may_be_table_of
 from trizone.testing.check.rule_versions import (
     FIRST_RULES,
     FOURTH_RULES,
@@ -40,7 +45,10 @@ from trizone.testing.check.rule_versions import (
 from trizone.testing.check.sources import SourceFiles, is_vendored
 from trizone.testing.check.targets import CallRoute, SiteTarget
 
-_TEXTS = ("file", "function", "operation", "table", "expression", "fingerprint", "test")
+_TEXTS = ("file", "function", "operation", "table", "expression", "terms", "fingerprint", "test")
+_MISSED = "its requests changed in the rerun"
+_MISSED_READ = "the lag changed no answer"
+"""The reasons that releases up to 0.6.0 gave if a rerun lacked a trial's request. The second has other causes too."""
 
 
 class _ListedSite(NamedTuple):
@@ -53,6 +61,7 @@ class _ListedSite(NamedTuple):
     operation: str = ""
     table: str = ""
     expression: str = ""
+    terms: str = ""
     fingerprint: str = ""
     test: str = ""
     rules_version: int = RULES_VERSION
@@ -61,7 +70,7 @@ class _ListedSite(NamedTuple):
     def site(self) -> CallSite:
         """The entry's line, or else its shape of request."""
         site = CallSite(self.file, self.line, self.function, operation=self.operation)
-        return site if self.file else replace(site, table=self.table, expression=self.expression)
+        return site if self.file else replace(site, table=self.table, expression=self.expression, terms=self.terms)
 
 
 class _SeenSite(NamedTuple):
@@ -78,13 +87,19 @@ class _EarlierReport(NamedTuple):
     entries: list[_ListedSite]
     seen: set[_SeenSite]
     rules_version: int
+    missed: Sequence[tuple[object, CallSite]] = ()
+    """The kinds and shapes of request that an older release's reruns have not repeated."""
 
 
 class Baseline:
-    """The entries that have no site yet. The constructor raises ValueError for a file that is no report."""
+    """The entries that have no site yet. A shallow copy has its own.
+
+    The constructor raises ValueError for a file that is no report.
+    """
 
     def __init__(self, path: Path | None, root: Path, sources: SourceFiles) -> None:
-        self._entries, self._seen, version = _read(path) if path else _EarlierReport([], set(), RULES_VERSION)
+        earlier = _read(path) if path else _EarlierReport([], set(), RULES_VERSION)
+        self._entries, self._seen, version, self._missed = earlier
         self._versions = {version, *(each.rules_version for each in self._seen)}
         self._spare: list[_ListedSite] = []  # the entries of equal calls, of which the run has reached only some
         # A file may be relative to the current folder, or to that of the baseline.
@@ -108,9 +123,9 @@ class Baseline:
             sites = frozenset(site for route in routes for site in self._fitting(entry, route))
             competing[entry.kind, sites].append(entry)
         for (kind, sites), entries in competing.items():
-            if sites and len(entries) >= len(sites):
+            if sites and (len(entries) >= len(sites) or any(map(_is_merged, entries))):
                 self._entries = [each for each in self._entries if each not in entries]
-                self._spare += self._spare_among(entries, sites)
+                self._spare = [*self._spare, *self._spare_among(entries, sites)]
                 yield from ((kind, site) for site in sorted(sites))
 
     def _spare_among(self, entries: list[_ListedSite], sites: frozenset[CallSite]) -> list[_ListedSite]:
@@ -135,6 +150,8 @@ class Baseline:
         reached = Counter((replace(each.site, line=0), each.fingerprint) for each in known)
         unseen = []
         for each in sorted(self._seen.difference(known)):
+            if _is_merged(each) and any(_has_become(each.site, site) for site in sites):
+                continue
             twins = reached[replace(each.site, line=0), each.fingerprint]
             if not twins or self._copies(each) > twins:
                 unseen.append(each)
@@ -168,7 +185,7 @@ class Baseline:
         return taken
 
     def deferred(
-        self, targets: Sequence[SiteTarget], sites: Iterable[CallSite], is_guessed_helper: Callable[[str], bool]
+        self, targets: Sequence[SiteTarget], sites: Sequence[CallSite], is_guessed_helper: Callable[[str], bool]
     ) -> set[tuple[Kind, CallSite]]:
         """Return the targets whose confirmed findings the baseline's rules could not make. `sites` are today's."""
         if min(self._versions) >= RULES_VERSION:
@@ -190,6 +207,8 @@ class Baseline:
 
     def _is_deferred(self, target: SiteTarget, known: dict[CallSite, _SeenSite], unseen: set[CallSite]) -> bool:
         confirmed = {each: each.finding for each in target.routes if each.finding and each.finding.verdict.is_confirmed}
+        if any(kind == target.kind and _has_become(site, target.site) for kind, site in self._missed):
+            return bool(confirmed)
         for route, finding in confirmed.items():
             if not unseen.isdisjoint(route.places[: route.depth + 1]):
                 continue
@@ -203,7 +222,7 @@ class Baseline:
                 return False
         return bool(confirmed)
 
-    def _known(self, sites: Iterable[CallSite]) -> dict[CallSite, _SeenSite]:
+    def _known(self, sites: Sequence[CallSite]) -> dict[CallSite, _SeenSite]:
         """Pair the sites with those that the baseline has seen with the same text. Each stands for the nearest."""
         alike = defaultdict[CallSite, list[CallSite]](list)
         for site in sites:
@@ -221,7 +240,9 @@ class Baseline:
             if seen not in paired and site not in known:
                 paired.add(seen)
                 known[site] = seen
-        return known
+        merged = sorted(filter(_is_merged, self._seen))
+        older = {site: seen for seen in merged for site in sites if _has_become(seen.site, site)}
+        return older | known
 
     def _fitting(self, entry: _ListedSite, route: CallRoute) -> Iterator[CallSite]:
         """Yield the route's places that the entry may mean."""
@@ -229,7 +250,7 @@ class Baseline:
         if (entry.kind, entry.operation) != (route.kind, request.operation):
             return
         if not entry.file:
-            if not request.file and (entry.table, entry.expression) == (request.table, request.expression):
+            if not request.file and _is_same_shape(entry, request):
                 yield request
             return
         files = self._files[entry.file]
@@ -245,6 +266,25 @@ class Baseline:
         """Return whether the entry's text has left the file, so that its function's name must identify the call."""
         is_named = bool(entry.function) and not entry.function.endswith(">")
         return is_named and entry.fingerprint not in self._sources.fingerprints(place.file)
+
+
+def _is_merged(earlier: _ListedSite | _SeenSite) -> bool:
+    """Return whether this is a shape of request from a release that did not look behind placeholders."""
+    return not earlier.site.file and earlier.rules_version < FOURTH_RULES
+
+
+def _has_become(merged: CallSite, site: CallSite) -> bool:
+    """Return whether such a release may have known today's site as the `merged` one."""
+    if site.is_learned:
+        return merged.operation == site.operation and may_be_table_of(site, merged.table)
+    return merged == site.merged
+
+
+def _is_same_shape(entry: _ListedSite, request: CallSite) -> bool:
+    """Return whether an entry without a file means the request. The terms count, since their order may vary."""
+    if _is_merged(entry):
+        return entry.site == request.merged
+    return are_alike(entry.table, request.table) and are_alike(entry.terms, request.terms)
 
 
 def _may_name_caller(entry: _ListedSite, route: CallRoute) -> bool:
@@ -264,16 +304,17 @@ def _distance(entry: _ListedSite, route: CallRoute, site: CallSite) -> tuple[boo
     lines = abs(site.line - entry.line)
     if route.finding is None:  # a comment accepts it, so it takes an entry only if that names its very line
         return lines > 0 or bool(entry.test), lines > 0, lines
-    trial, exchange, _, _ = route.finding
+    if not entry.file:
+        return site != entry.site, False, 0
     if not entry.test:  # an accepted site has no details
         return False, False, lines
-    return exchange.expression != entry.expression, (trial.test or exchange.origin.test) != entry.test, lines
+    return route.finding.exchange.expression != entry.expression, route.finding.test != entry.test, lines
 
 
 def _read(path: Path) -> _EarlierReport:
     try:
         report = json.loads(decode_text(read_limited(path)))
-        return _EarlierReport(_entries_of(report), set(_seen_in(report)), _rules_version_of(report))
+        return _EarlierReport(_entries_of(report), set(_seen_in(report)), _rules_version_of(report), _missed_in(report))
     except OSError as error:
         raise ValueError(f"The baseline {path} cannot be read: {error.strerror}.") from None
     except (ValueError, RecursionError) as error:
@@ -323,10 +364,20 @@ def _seen_in(report: dict[str, Any]) -> Iterator[_SeenSite]:
             yield from (_seen_site(each, version) for each in entries if isinstance(each, dict))
 
 
+def _missed_in(report: dict[str, Any]) -> list[tuple[object, CallSite]]:
+    listed = report.get("not_exercised")
+    entries = [each for each in listed if isinstance(each, dict)] if isinstance(listed, list) else []
+    if not any(each.get("reason") == _MISSED for each in entries):
+        return []
+    missed = (each for each in entries if each.get("reason") in (_MISSED, _MISSED_READ))
+    sites = ((each.get("kind"), _seen_site(each, _rules_version_of(report))) for each in missed)
+    return [(kind, seen.site) for kind, seen in sites if _is_merged(seen)]
+
+
 def _seen_site(entry: dict[str, Any], report_version: int) -> _SeenSite:
     texts = {member: str(entry.get(member) or "") for member in _TEXTS}
     line = entry["line"] if isinstance(entry.get("line"), int) else 0
     site = CallSite(texts["file"], line, texts["function"], operation=texts["operation"])
     if not site.file:
-        site = replace(site, table=texts["table"], expression=texts["expression"])
+        site = replace(site, table=texts["table"], expression=texts["expression"], terms=texts["terms"])
     return _SeenSite(site, texts["fingerprint"], _version_at(entry, report_version))

@@ -25,6 +25,8 @@ RaceSymptom: TypeAlias = Literal[
     "", "lost-update", "passed-limit", "duplicate", "created-twice", "other-value", "other-answer"
 ]
 """How two overlapping calls differ from two calls in turn."""
+Deviation: TypeAlias = Literal["", "fewer-requests", "other-requests", "failure"]
+"""How a rerun has differed from the first run before any fault."""
 Values: TypeAlias = dict[str, str]
 """A nested value as short texts by path, such as {"address.city": "Oslo"}."""
 PATHS_MAX: Final = 200
@@ -100,9 +102,18 @@ class CallSite:
     table: str = ""
     operation: str = ""
     expression: str = ""
+    terms: str = ""
+    """The terms of a shape's expressions, sorted, and with the attributes' names in place of placeholders."""
+    is_learned: bool = field(default=False, compare=False)
+    """Whether the table or the expression varies between runs, so that only a second run has given it this name."""
 
     def __str__(self) -> str:
         return f"{self.file}:{self.line}" if self.file else f"{self.table}:{self.operation}"
+
+    @property
+    def merged(self) -> CallSite:
+        """The site as releases up to 0.6.0 saw it, which did not look behind placeholders."""
+        return replace(self, terms="")
 
 
 @dataclass
@@ -155,6 +166,8 @@ class Exchange:
     """A write's condition: none, only `attribute_exists`, or anything else."""
     start: str = ""
     """The digest of the key from which a page continues."""
+    spelled_out: str = ""
+    """The expression with the attributes' names in place of placeholders, if the site is a shape."""
     # The rest is known after the reply.
     fault: str = ""
     """The fault that has changed the reply."""
@@ -219,6 +232,8 @@ class RecordedRun:
     """Whether a second call has ended while the first was paused, or has had to wait for it, as for a lock."""
     cause: FailureCause = ""
     """What the type of the test's exception tells. Only pytest records it."""
+    failed_test: str = ""
+    """For a command that counts as one test, the first of its own tests that has failed, if that is known."""
 
 
 @dataclass(frozen=True)
@@ -266,6 +281,8 @@ class Trial:
     """Whether the test fails an assertion even without a fault."""
     is_at_limit: bool = False
     """For `SECOND_CALL`: whether the call was chosen because it may take the last place below a limit."""
+    was_crowded_out: bool = False
+    """Whether other sites would have used up the trials while all of them counted as one, `CallSite.merged`."""
 
     def matches(self, exchange: Exchange) -> bool:
         """Return whether the request comes from the trial's site and callers."""
@@ -305,6 +322,8 @@ class SiteVerdict(NamedTuple):
     may_be_passed_on: bool = False
     """Whether the rest of a page or batch may have reached the caller in a way that the check cannot see."""
     symptom: RaceSymptom = ""
+    failed_test: str = ""
+    """As in the trial's `RecordedRun`."""
 
 
 class SiteFinding(NamedTuple):
@@ -314,6 +333,11 @@ class SiteFinding(NamedTuple):
     exchange: Exchange
     verdict: SiteVerdict
     output: str
+
+    @property
+    def test(self) -> str:
+        """The name of the test that shows the finding, or "" if it is unknown."""
+        return self.trial.test or self.exchange.origin.test or self.verdict.failed_test
 
 
 def exchange_from(members: dict[str, Any]) -> Exchange:

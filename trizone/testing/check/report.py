@@ -165,7 +165,7 @@ def _finding_lines(reported: ReportedFinding, source: str, command: str) -> Iter
     advice = advice_for(reported.finding)
     level = "confirmed" if verdict.is_confirmed else "possible"
     yield printable(f"{trial.site}: {level}: {verdict.title} [{trial.kind}]")
-    if shown := (source or exchange.expression).strip():
+    if shown := (source or exchange.spelled_out or exchange.expression).strip():
         yield f"    {printable(shown[:SOURCE_MAX])}{'…' if len(shown) > SOURCE_MAX else ''}"
     yield from _row("DynamoDB", verdict.dynamodb)
     for step in verdict.steps:
@@ -187,7 +187,8 @@ def _needless_error_lines(findings: list[SiteFinding], command: Callable[[Trial]
     place = str(first.trial.site) if len(findings) == 1 else counted(len(findings), "site")
     yield printable(f"{place}: confirmed: {first.verdict.title} [{first.trial.kind}]")
     for each in findings:
-        yield printable(f"    {each.trial.site}: {each.exchange.operation} on {each.exchange.table}")
+        test = f", in {each.verdict.failed_test}" if each.verdict.failed_test else ""
+        yield printable(f"    {each.trial.site}: {each.exchange.operation} on {each.exchange.table}{test}")
     yield from _row("DynamoDB", "applied a conditional write, and the reply was lost.")
     yield from _row("The code", "sent it again, and failed its own condition. The caller gets a needless error.")
     yield from _row("On AWS", advice.on_aws)
@@ -219,7 +220,8 @@ def json_form(
 
     def place_form(site: CallSite) -> dict[str, Any]:
         request = {"operation": site.operation, "table": site.table, "expression": site.expression}
-        return {**_line_form(site), **request, "fingerprint": fingerprint(site) or None}
+        terms = {"terms": site.terms} if site.terms else {}
+        return {**_line_form(site), **request, **terms, "fingerprint": fingerprint(site) or None}
 
     def site_form(kind: Kind | None, site: CallSite) -> dict[str, Any]:
         return {"kind": kind, **place_form(site)}
@@ -246,8 +248,8 @@ def _details(reported: ReportedFinding, report: CheckReport) -> dict[str, Any]:
     trial, exchange, verdict, _ = reported.finding
     return {
         "table": trial.site.table or exchange.table,
-        "expression": exchange.expression,
-        "test": trial.test or exchange.origin.test or None,
+        "expression": trial.site.expression or exchange.expression,
+        "test": reported.finding.test or None,
         "confirmed": verdict.is_confirmed,
         "deferred": (trial.kind, trial.site) in report.deferred,
         "harm": "needless-error" if verdict.is_needless_error else "data",

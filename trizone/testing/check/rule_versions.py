@@ -40,6 +40,8 @@ ADDED_RULES: Final = (
     AddedRule(SECOND_RULES, _is_among_parallel_requests),
     AddedRule(SECOND_RULES, lambda finding: finding.trial.test_fails_anyway),
     AddedRule(THIRD_RULES, lambda finding: finding.trial.is_at_limit),
+    AddedRule(FOURTH_RULES, lambda finding: finding.trial.was_crowded_out),
+    AddedRule(FOURTH_RULES, lambda finding: finding.trial.site.is_learned),
 )
 """Races came with the second rules too. Those are not listed, because they fail only a check that asks for that."""
 RULES_VERSION: Final = FOURTH_RULES

@@ -7,7 +7,7 @@ after it. The run after it is made only if the trial looks suspicious. Races com
 
 from __future__ import annotations
 
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Callable, Mapping
 from dataclasses import replace
 from itertools import count, islice
@@ -20,6 +20,7 @@ from trizone.testing.check.model import (
     ONLY_ITEM,
     STUCK_BATCH,
     CallSite,
+    Deviation,
     Exchange,
     Kind,
     RecordedRun,
@@ -41,7 +42,12 @@ STUCK_REPEATS: Final = 12
 """How often a stuck batch comes back. That outlasts a loop of one attempt and ten retries."""
 MADE_UP: Final = (ONLY_ITEM, STUCK_BATCH)
 """The faults whose replies stand in for more data than the test has."""
+SPELLINGS_MAX: Final = 16
+"""How many sites get trials, among those that differ only behind their placeholders. More such names are data."""
+MERGED_TRIALS: Final = 2
+"""How many trials release 0.6.0 gave to all of those sites together."""
 FAILS_AGAIN: Final = "its tests fail when they run again"
+REQUESTS_CHANGED: Final = "its requests changed in the rerun"
 
 Plan: TypeAlias = Mapping[str, Trial | None]
 """The tests to run, each with its trial, or with None to run it undisturbed."""
@@ -87,6 +93,7 @@ class TrialSearch:
         self._undisturbed: dict[str, RecordedRun] = {}  # the latest of each test
         self._offers = Counter[tuple[object, ...]]()  # a request line's candidates, by test function and by usage
         self._started = Counter[tuple[Kind, CallSite]]()  # the trials of each target
+        self._spellings = defaultdict[tuple[Kind, CallSite], Counter[CallSite]](Counter)  # trials, by merged site
         self._deciding: DecidingReads = {}
         self._writes = KnownWrites()
         self._order = count()
@@ -111,9 +118,22 @@ class TrialSearch:
                 route.reason = route.reason or each.reason
             elif not self._is_usual(test, run):
                 route.failure = "no passing test reaches it"
-            else:
-                route.waiting.append(WaitingTrial(self._rank(each, each.trial), each.trial, each.exchange, route))
+            elif trial := self._among_spellings(each.trial):
+                route.waiting.append(WaitingTrial(self._rank(each, trial), trial, each.exchange, route))
                 route.waiting = _best(route.waiting)
+            else:
+                route.failure = f"over {SPELLINGS_MAX} sites differ only in the names behind their placeholders"
+
+    def _among_spellings(self, trial: Trial) -> Trial | None:
+        """Count the trial among those of its merged site, and mark it. Return None if that has too many sites."""
+        earlier = self._spellings[trial.kind, trial.site.merged]
+        if trial.site not in earlier and len(earlier) >= SPELLINGS_MAX:
+            return None
+        # Where tests have names, only the first of the merged trials was sure to run.
+        is_late = earlier.total() >= (1 if trial.test else MERGED_TRIALS)
+        was_crowded_out = is_late and earlier.total() > earlier[trial.site]
+        earlier[trial.site] += 1
+        return replace(trial, was_crowded_out=was_crowded_out)
 
     def _rank(self, candidate: Candidate, trial: Trial) -> tuple[int, ...]:
         """Rank a trial for variety. Failing tests and made-up replies are a last resort.
@@ -188,14 +208,27 @@ class TrialSearch:
             self._started[target.kind, target.site] += 1
             if test not in plan or _has_stalled(runs[test]):
                 route.failure = FAILS_AGAIN
+                route.deviation = "failure"
             elif any(each.fault for each in runs[test].exchanges):
                 self._look_at(target, waiting._replace(trial=plan[test]), runs[test])
+            elif deviation := self._deviation(plan[test], runs[test]):
+                route.failure = REQUESTS_CHANGED
+                route.deviation = deviation
             elif route.kind == "stale-read":
                 route.failure = "the lag changed no answer"
             elif plan[test].digest:  # its content varies after all, so try again without that
                 route.waiting.append(waiting._replace(exchange=replace(waiting.exchange, digest="")))
             else:
-                route.failure = "its requests changed in the rerun"
+                route.failure = REQUESTS_CHANGED
+
+    def _deviation(self, trial: Trial, run: RecordedRun) -> Deviation:
+        """Return how a run without any fault has come to lack the trial's request, or "" if it has that."""
+        if trial.target_in(run) is not None:
+            return ""
+        if not self._is_usual(trial.test, run):
+            return "failure"
+        has_others = any(each.site not in self.sites for each in run.exchanges if each.site)
+        return "other-requests" if has_others else "fewer-requests"
 
     def _prepared(self, waiting: WaitingTrial, runner: Runner) -> Trial:
         """Return the trial as it is to run."""
@@ -242,12 +275,13 @@ class TrialSearch:
             if after.outcome != before.outcome:
                 route.exercised = max(0, route.exercised - 1)
                 route.failure = FAILS_AGAIN
+                route.deviation = "failure"
                 continue
             case = Case(trial, run, before, after)
             self.routes.blame_callers(route, case.wrappers)
             if verdict := judge(case):
                 route.exercised = max(1, route.exercised)
-                route.note(SiteFinding(trial, case.hit, verdict, run.output))
+                route.note(SiteFinding(trial, case.hit, verdict._replace(failed_test=run.failed_test), run.output))
 
     def _rerun(self, runner: Runner, plan: Plan) -> Mapping[str, RecordedRun]:
         """Run the plan. A test that is stopped before any fault gets a second chance, as the machine may be busy."""

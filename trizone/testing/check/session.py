@@ -13,6 +13,7 @@ import json
 import os
 import re
 from collections.abc import Callable, Iterable, Iterator
+from copy import copy
 from functools import cache
 from pathlib import Path
 from typing import Final, NamedTuple
@@ -57,15 +58,20 @@ class CheckSession:
         _validate(options)
         self.options = options
         self._sources = SourceFiles(options.root)
-        self._routes = CallRoutes(self._sources.original)
-        self.search = TrialSearch(self._routes, is_pytest=options.is_pytest)
-        self._baseline = Baseline(options.baseline, options.root, self._sources)
-        self._accepted: dict[CallRoute, CallSite] = {}  # each with the line that accepts it
-        self._commented: list[CallRoute] = []
+        self._whole_baseline = Baseline(options.baseline, options.root, self._sources)
+        self.begin()
         self._request_lines: set[str] = set()
         self._warnings: list[str] = []
         self._left_out: Callable[[], list[str]] = list
         self._is_guessed_helper: Callable[[str], bool] = lambda _: False
+
+    def begin(self) -> None:
+        """Forget all runs, so that the check can start again."""
+        self._routes = CallRoutes(self._sources.original)
+        self.search = TrialSearch(self._routes, is_pytest=self.options.is_pytest)
+        self._baseline = copy(self._whole_baseline)
+        self._accepted: dict[CallRoute, CallSite] = {}  # each with the line that accepts it
+        self._commented: list[CallRoute] = []
 
     def use_modules(self, modules: ProjectModules, left_out: Callable[[], list[str]]) -> None:
         """Take the project's modules, and a function that lists those which the summary must name as unchecked."""

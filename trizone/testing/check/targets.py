@@ -12,7 +12,7 @@ from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field, replace
 from typing import Final, NamedTuple
 
-from trizone.testing.check.model import CALLERS_MAX, CallSite, Exchange, Kind, SiteFinding, Trial
+from trizone.testing.check.model import CALLERS_MAX, CallSite, Deviation, Exchange, Kind, SiteFinding, Trial
 
 POSSIBLE: Final = 0
 NEEDLESS_ERROR: Final = 1
@@ -58,6 +58,8 @@ class CallRoute:
     """Why no trial was proposed."""
     failure: str = ""
     """Why a proposed trial could not be judged."""
+    deviation: Deviation = ""
+    """How a rerun has differed from the first run, if that has kept a trial from its request or from being judged."""
     exercised: int = 0
     """How many trials have injected their fault."""
     finding: SiteFinding | None = None

@@ -3,6 +3,9 @@
 A trial injects one fault into one test. For Jest and Vitest, a `NodeHook` tells the tests apart, so one round can
 hold a trial for each test. Any other command counts as a single test.
 
+If a rerun sends unknown shapes of request before any fault, the command makes up names. A second undisturbed run then
+shows which, and the check starts again.
+
 A `Plan` maps each test of a round to its trial. `CheckSession` makes the plans and judges the results. A `Monitor` in
 the test server's HTTP handler (`Front`) injects the faults, and records each request with its reply as an `Exchange`.
 """
@@ -15,10 +18,11 @@ import signal
 import subprocess
 import time
 from collections import defaultdict
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from functools import partial
+from itertools import takewhile
 from pathlib import Path
 from typing import IO, Final, Literal
 
@@ -26,11 +30,15 @@ from trizone.cluster.runtime.tasks import start, unwrap
 from trizone.cluster.system.processes import guarding_group
 from trizone.operator_tools.launcher.greeting import say
 from trizone.operator_tools.launcher.options import UpOptions
+from trizone.testing.check.command.deviations import unrepeated_line
+from trizone.testing.check.command.failed_tests import failed_tests, failure_text
 from trizone.testing.check.command.node_hook import HookEvent, NodeHook, outside_test_lines, unknown_caller_lines
-from trizone.testing.check.model import REMAINDERS, Ending, Exchange, RecordedRun, Trial
+from trizone.testing.check.model import REMAINDERS, CallSite, Ending, Exchange, RecordedRun, Trial
 from trizone.testing.check.recording.monitor import Monitor
+from trizone.testing.check.request_shapes import ShapeNames
 from trizone.testing.check.search import Plan, Runner
 from trizone.testing.check.session import CheckSession
+from trizone.testing.check.write_journal import project_folders
 from trizone.testing.server.front import Front
 from trizone.testing.server.options import ServerOptions
 from trizone.testing.server.program import invalid_lines, program_environment, report_end
@@ -61,6 +69,10 @@ class _InterruptedError(Exception):
     """A signal has ended the check."""
 
 
+class _RenamedError(Exception):
+    """The sites have got new names, so the trials so far no longer fit."""
+
+
 async def check_program(
     command: Sequence[str],
     up: UpOptions,
@@ -69,10 +81,12 @@ async def check_program(
     repeat: Callable[[Trial], str],
     *,
     needs_requests: bool,
+    needs_repeats: bool,
 ) -> int:
     """Check the command's tests, and print the report. `repeat` gives the command line that repeats a trial.
 
-    Return 1 for a confirmed finding, and else the first run's exit code. Raises CommandError.
+    Return 1 for a confirmed finding, and else the first run's exit code. With `needs_repeats`, a site that the reruns
+    do not reach gives 1 too. Raises CommandError.
     """
     loop = asyncio.get_running_loop()
     stop = asyncio.Event()
@@ -81,9 +95,6 @@ async def check_program(
     def interrupt(number: int) -> None:
         signals.append(number)
         stop.set()
-
-    def rerun(plan: Plan) -> dict[str, RecordedRun]:
-        return asyncio.run_coroutine_threadsafe(program.rerun(plan), loop).result()
 
     for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
         if number != signal.SIGHUP or signal.getsignal(number) != signal.SIG_IGN:  # as under nohup
@@ -102,17 +113,40 @@ async def check_program(
                 if not front.requests or (code and WHOLE in runs):
                     if code:
                         say(FAILS)
-                    return report_end(command, front, code, needs_requests=needs_requests)
+                    return report_end(command, front, code, needs_requests=needs_requests or needs_repeats)
                 refused = invalid_lines(front, has_failed=bool(code))  # before the faults cause others
-                for test, run in runs.items():
-                    session.search.learn(test, run, is_comparable=True)
-                await asyncio.to_thread(session.run, Runner(rerun, len(runs), TRIALS, REPEATS), _print_progress)
+                await _search(program, session, runs)
                 await program.last_run()
             lines, has_failed = session.finish(repeat)
+            if line := unrepeated_line(session.report(repeat), command, is_error=needs_repeats):
+                lines.append(line)
+                has_failed |= needs_repeats
             print("", *refused, *program.warnings, *lines, sep="\n", flush=True)
     if signals:
         return 128 + signals[0]  # as a shell reports a signal
     return 1 if has_failed else code
+
+
+async def _search(program: _Program, session: CheckSession, runs: Mapping[str, RecordedRun]) -> None:
+    """Run the trials for the first `runs` of the tests. Raises _InterruptedError."""
+    loop = asyncio.get_running_loop()
+
+    def rerun(plan: Plan) -> dict[str, RecordedRun]:
+        return asyncio.run_coroutine_threadsafe(program.rerun(plan), loop).result()
+
+    async def run_trials() -> None:
+        for test, run in runs.items():
+            session.search.learn(test, run, is_comparable=True)
+        await asyncio.to_thread(session.run, Runner(rerun, len(runs), TRIALS, REPEATS), _print_progress)
+
+    with suppress(_RenamedError):
+        await run_trials()
+        if not program.may_learn(session.options.only):
+            return
+        await program.learn_names()
+    session.begin()
+    session.search.reruns = program.reruns
+    await run_trials()
 
 
 def _print_progress(done: int, total: int) -> None:
@@ -144,6 +178,11 @@ class _Program:
         self._has_passed = False  # in the first run
         self._needs_last_run = False  # whether the latest run was disturbed, or has skipped tests
         self._warnings: list[str] = []
+        self._project = project_folders(root)
+        self._first_exchanges: list[Exchange] = []
+        self._has_learned = False  # the names that vary
+        self.reruns = 0
+        """How many tests have run again, apart from the last run."""
 
     @property
     def warnings(self) -> list[str]:
@@ -154,6 +193,7 @@ class _Program:
         """Return the exit code and each test's run. The output goes to the user. Raises _InterruptedError."""
         code, whole, events = await self._run({}, None)
         self._hook.journal.keep_first_run()
+        self._first_exchanges = whole.exchanges
         self._usual_s = whole.seconds
         self._has_passed = code == 0
         self._warnings = unknown_caller_lines(whole.exchanges)
@@ -164,17 +204,14 @@ class _Program:
         return code, runs
 
     async def rerun(self, plan: Plan) -> dict[str, RecordedRun]:
-        """Reset the tables, run the command with the plan's trials, and return the runs. Raises _InterruptedError."""
-        self._needs_last_run = plan != {WHOLE: None}
-        await self._front.tenants.reset("", self._front.tenants.options.prepare)
-        with open(self._folder / "output", "w+b") as output:  # noqa: ASYNC230 (nothing else waits meanwhile)
-            try:
-                _, whole, events = await self._run(plan, output)
-            finally:
-                self._hook.journal.undo()
-            size = output.seek(0, os.SEEK_END)
-            output.seek(max(0, size - OUTPUT_BYTES))
-            whole.output = output.read().decode(errors="replace")
+        """Run the command with the plan's trials, and return the runs. Raises _InterruptedError and _RenamedError."""
+        whole, events = await self._run_again(plan)
+        self.reruns += len(plan)
+        undisturbed = list(takewhile(lambda each: not each.fault, whole.exchanges))
+        if not self._has_learned and _shapes(undisturbed) - _shapes(self._first_exchanges):
+            is_usable = WHOLE in plan and whole.outcome == "passed" and undisturbed == whole.exchanges
+            await self.learn_names(whole if is_usable else None)
+            raise _RenamedError
         if WHOLE in plan:
             return {WHOLE: whole}
         runs = {test: run for test, run in _by_test(whole, events).items() if test in plan}
@@ -188,11 +225,51 @@ class _Program:
         # The session needs at least one result to make progress.
         return runs or {test: RecordedRun([], "failed") for test in plan}
 
+    def may_learn(self, selectors: Sequence[str]) -> bool:
+        """Return whether a selector of sites has a name that only `learn_names` could give."""
+        tables = {each.table for each in _shapes(self._first_exchanges)}
+        named = {each.rpartition("@")[2].partition(":")[0] for each in selectors}
+        return bool(tables) and not self._has_learned and any("*" in each for each in named - tables)
+
+    async def learn_names(self, second: RecordedRun | None = None) -> None:
+        """Rename the first run's sites after a `second` undisturbed run, or a new one. Raises _InterruptedError."""
+        if second is None:
+            warn("Trizone runs the command again without faults, to learn which names vary.")
+            second, _ = await self._run_again({WHOLE: None})
+            self.reruns += 1
+        self._has_learned = True
+        self._monitor.shapes = ShapeNames(_shapes(self._first_exchanges), _shapes(second.exchanges))
+        for each in self._first_exchanges:
+            each.site = each.site and self._monitor.shapes.name_of(each.site)
+
     async def last_run(self) -> None:
         """Run all tests undisturbed, to repair the files that the hook cannot see. Raises _InterruptedError."""
         if self._needs_last_run:
             warn("Trizone runs the command a last time, without faults.")
-            await self.rerun({WHOLE: None})
+            await self._run_again({WHOLE: None})
+
+    async def _run_again(self, plan: Plan) -> tuple[RecordedRun, list[HookEvent]]:
+        """Reset the tables, run the command, and undo its changes of files. Raises _InterruptedError."""
+        self._needs_last_run = plan != {WHOLE: None}
+        await self._front.tenants.reset("", self._front.tenants.options.prepare)
+        with open(self._folder / "output", "w+b") as output:  # noqa: ASYNC230 (nothing else waits meanwhile)
+            begun_at_ns = os.fstat(output.fileno()).st_mtime_ns
+            try:
+                _, whole, events = await self._run(plan, output)
+                if plan.get(WHOLE) and whole.outcome == "failed":
+                    await asyncio.to_thread(self._name_failed_test, whole, output, begun_at_ns)
+            finally:
+                self._hook.journal.undo()
+            size = output.seek(0, os.SEEK_END)
+            output.seek(max(0, size - OUTPUT_BYTES))
+            whole.output = output.read().decode(errors="replace")
+        return whole, events
+
+    def _name_failed_test(self, run: RecordedRun, output: IO[bytes], begun_at_ns: int) -> None:
+        words = [*" ".join(self._command).split(), *self._command, os.environ.get("GOTESTSUM_JUNITFILE", "")]
+        if tests := failed_tests(output, self._project, words, begun_at_ns):
+            run.failed_test = tests[0].name
+            run.failure = failure_text(tests)
 
     async def _run(self, plan: Plan, output: IO[bytes] | None) -> tuple[int, RecordedRun, list[HookEvent]]:
         """Run the command, in which the hook skips the tests that the plan does not need. Raises _InterruptedError."""
@@ -241,6 +318,11 @@ class _Program:
             code = unwrap(await ending)
         shell_code = code if code >= 0 else 128 - code
         return shell_code, ending in done
+
+
+def _shapes(exchanges: Iterable[Exchange]) -> set[CallSite]:
+    """Return the sites that have no line."""
+    return {each.site for each in exchanges if each.site and not each.site.file}
 
 
 def _by_test(whole: RecordedRun, events: Sequence[HookEvent]) -> dict[str, RecordedRun]:

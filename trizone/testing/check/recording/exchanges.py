@@ -19,11 +19,21 @@ from trizone.dynamo.errors import ApiError
 from trizone.dynamo.values import canonical_value
 from trizone.router.introspection import DYNAMODB
 from trizone.testing.check.model import PATHS_MAX, CallSite, Exchange, Origin, Values
+from trizone.testing.check.request_shapes import TERM_SEPARATOR
 
 FOUND_MAX: Final = 25
 TEXT_MAX: Final = 40
 EXPRESSION_MAX: Final = 300
 _EXPRESSIONS: Final = ("KeyConditionExpression", "FilterExpression", "UpdateExpression", "ConditionExpression")
+_PLACEHOLDER: Final = re.compile(r"[#:]\w+")
+_TERM_END: Final = re.compile(r",(?![^()]*\))|(?<![#:\w])(?:AND|OR|(?=(?:SET|REMOVE|ADD|DELETE)\b))\b", re.IGNORECASE)
+_ACTION: Final = re.compile(r"(?:SET|REMOVE|ADD|DELETE)\b", re.IGNORECASE)
+_NUMBER_AS_DATA: Final = re.compile(r"^\d+$|\d(?:[-:./T ]?\d){3,}")
+"""Matches a number or date in an attribute's name, as in the key of a map, which would differ from day to day."""
+EXPRESSION_BYTES_MAX: Final = 4_096
+"""DynamoDB refuses a longer expression."""
+TERMS_MAX: Final = 2_000
+"""How many characters of a site's terms are kept."""
 _ONLY_EXISTS: Final = re.compile(r"(?:attribute_exists\s*\([^()]*\)|AND|[\s()])+", re.IGNORECASE)
 _RANDOM_PART: Final = re.compile(r"[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}|(?=[a-f]*[0-9])[0-9a-f]{6,}")
 """Matches a UUID or a hexadecimal id, which would differ between runs."""
@@ -60,8 +70,14 @@ def exchange_of(
     writes = any(each.writes for each in members)
     table = ", ".join(sorted({each.table for each in members}))
     expression = _expression(body)
-    site: CallSite | None = CallSite(table=without_random_parts(table), operation=operation, expression=expression)
-    if origin is not None and not origin.is_unknown:
+    site: CallSite | None
+    spelled_out = ""
+    if origin is None or origin.is_unknown:
+        site = CallSite(
+            table=without_random_parts(table), operation=operation, expression=expression, terms=_terms(body)
+        )
+        spelled_out = _expression(body, spells_out=True)
+    else:
         # An origin without a file marks a request of the test itself, which has no call site.
         site = CallSite(origin.file, origin.line, origin.function, operation=operation) if origin.file else None
     is_page = operation in ("Query", "Scan") or (operation == "ExecuteStatement" and not writes)
@@ -82,6 +98,7 @@ def exchange_of(
         has_whole_key=len(first.attributes) > 1 or first.attributes.keys() >= set(names.get(first.table, ())),
         condition=_condition(body) if writes else "",
         start=_digest(body.get("ExclusiveStartKey") or body.get("NextToken")),
+        spelled_out=spelled_out,
     )
     if operation == "Query":
         exchange.sought = {name: _abbreviated(value["S"]) for name, value in first.attributes.items() if "S" in value}
@@ -197,16 +214,59 @@ def _digest(value: object) -> str:
     return blake2b(orjson.dumps(value, option=orjson.OPT_SORT_KEYS), digest_size=8).hexdigest() if value else ""
 
 
-def _expression(body: dict[str, Any]) -> str:
+def _expression(body: dict[str, Any], *, spells_out: bool = False) -> str:
     """Return the request's index, expressions and statements, without values or placeholders that look random."""
     parts = [f"index {body['IndexName']}"] if "IndexName" in body else []
     for each in actions_of(body):
-        parts += [without_random_parts(each[name]) for name in _EXPRESSIONS if name in each]
+        texts = (_spelled_out(each[name], each) if spells_out else each[name] for name in _EXPRESSIONS if name in each)
+        parts += map(without_random_parts, texts)
         if "Statement" in each:
-            statement = without_random_parts(each["Statement"])
-            parts.append(_LITERAL.sub("?", statement))
+            parts.append(_without_literals(each["Statement"]))
     text = "; ".join(dict.fromkeys(parts))[:EXPRESSION_MAX]
     return " ".join(text.split())
+
+
+def _without_literals(statement: str) -> str:
+    return _LITERAL.sub("?", without_random_parts(statement))
+
+
+def _spelled_out(expression: str, action: dict[str, Any], value: str = "") -> str:
+    """Replace the placeholders of names with those names, and the placeholders of values with any `value`."""
+    names = action.get("ExpressionAttributeNames") or {}
+
+    def meaning(placeholder: re.Match[str]) -> str:
+        if placeholder[0] not in names:
+            return value or placeholder[0]
+        return _NUMBER_AS_DATA.sub("*", without_random_parts(names[placeholder[0]]))
+
+    return _PLACEHOLDER.sub(meaning, expression)
+
+
+def _terms(body: dict[str, Any]) -> str:
+    """Return what the request's expressions say, whatever their placeholders and the order of their terms.
+
+    Builders number their placeholders, and often take the order from a hash table.
+    """
+    terms = {f"index {body['IndexName']}"} if "IndexName" in body else set()
+    reads = [each for each in body.get("RequestItems", {}).values() if isinstance(each, dict)]
+    for action in (*actions_of(body), *reads):
+        if "Statement" in action:
+            terms.add(_without_literals(action["Statement"]))
+        for name in (*_EXPRESSIONS, "ProjectionExpression"):
+            terms.update(_spelled_out(each, action, "?") for each in _split(action.get(name) or "", name))
+    texts = {" ".join(without_random_parts(each).split()) for each in terms}
+    return TERM_SEPARATOR.join(sorted(texts))[:TERMS_MAX]
+
+
+def _split(expression: str, name: str) -> Iterator[str]:
+    """Yield an expression's comparisons, actions or paths, each after a word for its clause, and without grouping."""
+    clause = name.removesuffix("Expression").lower()
+    for part in _TERM_END.split(expression[:EXPRESSION_BYTES_MAX]):
+        term = part.strip()
+        if action := _ACTION.match(term):
+            clause, term = action[0].upper(), term[action.end() :]
+        if term := re.sub(r"[()]", " ", term).strip():
+            yield f"{clause} {term}"
 
 
 def _is_idempotent(operation: str, body: dict[str, Any]) -> bool:

@@ -43,6 +43,7 @@ from trizone.testing.check.recording.exchanges import (
 from trizone.testing.check.recording.made_up import page_with_a_copy, unprocessed_reply
 from trizone.testing.check.recording.observed_cluster import ObservedCluster, relay, send_to_tenant
 from trizone.testing.check.recording.script import Script, Step
+from trizone.testing.check.request_shapes import ShapeNames
 from trizone.testing.check.search import Plan
 from trizone.testing.redirect import ORIGIN_HEADER
 from trizone.testing.server.tenant import Tenant, error_response
@@ -63,6 +64,8 @@ class Monitor:
     """
 
     def __init__(self, *, is_for_pytest: bool) -> None:
+        self.shapes = ShapeNames()
+        """Names the sites that have no line."""
         self._is_for_pytest = is_for_pytest
         self._tasks = Tasks()
         self._clusters: dict[Tenant | int, ObservedCluster] = {}  # a test's own cluster is under its port
@@ -142,6 +145,7 @@ class Monitor:
             return await cluster.send(request)
         names = cluster.key_names
         exchange = exchange_of(operation, body, members, names, origin)
+        exchange.site = exchange.site and self.shapes.name_of(exchange.site)
         if self._has_mappings and not self._is_for_pytest and not exchange.origin.test:
             # A request that belongs to no test is taken for that of a stream's handler.
             exchange.origin = dataclasses.replace(exchange.origin, trigger="mapping")
