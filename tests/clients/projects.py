@@ -1,9 +1,10 @@
-"""Builds projects in Java and Go outside of the repository, and says how their programs are started."""
+"""Builds the projects in java/ and go/ outside of the repository, together with the examples of the manual."""
 
 from __future__ import annotations
 
 import fcntl
 import os
+import re
 import shutil
 import subprocess
 from pathlib import Path
@@ -11,11 +12,10 @@ from pathlib import Path
 import pytest
 
 from tests.clients.environments import HOME, INSTALL_SECONDS_MAX, SCRIPTS
+from tests.support.doc_commands import blocks, page
 
-JVM_OPTIONS = ("-Xmx512m", "-XX:TieredStopAtLevel=1")
-"""A small heap and the quick compiler, since clusters run on the same cores."""
-
-MAVEN = ("mvn", "--batch-mode", "--quiet")
+CLIENTS_PAGE, RECIPES_PAGE = "docs/using/clients.md", "docs/using/recipes-java-go.md"
+_JVM_OPTIONS = "-Xmx512m -XX:TieredStopAtLevel=1"  # a small heap and the quick compiler: clusters share the cores
 _REMEDIES = {
     "javac": "Java 17 or later is not installed (Debian: default-jdk-headless)",
     "mvn": "Maven is not installed (Debian: maven)",
@@ -36,22 +36,46 @@ def environment(key: str = "any", secret: str = "any", **more: str) -> dict[str,
     aws = {
         "AWS_ACCESS_KEY_ID": key,
         "AWS_SECRET_ACCESS_KEY": secret,
+        "AWS_REGION": "us-east-1",
+        "AWS_CONFIG_FILE": os.devnull,
         "AWS_EC2_METADATA_DISABLED": "true",
         "AWS_JAVA_V1_DISABLE_DEPRECATION_ANNOUNCEMENT": "true",
     }
-    return kept | aws | {"MAVEN_OPTS": " ".join(JVM_OPTIONS)} | more
+    return kept | aws | {"JDK_JAVA_OPTIONS": _JVM_OPTIONS} | more
+
+
+def java_files(path: str) -> dict[str, str]:
+    """Return the blocks of Java on a page of the manual, by the name that each one's file must have."""
+    return {re.findall(r"class (\w+)", code)[0] + ".java": code for code in blocks(page(path), "java")}
+
+
+def write_files(folder: Path, files: dict[str, str]) -> None:
+    """Write texts to their paths within a folder."""
+    for name, text in files.items():
+        (folder / name).parent.mkdir(parents=True, exist_ok=True)
+        (folder / name).write_text(text)
 
 
 def java_project() -> Path:
-    """Return the folder in which tests/clients/java is built."""
+    """Return the folder of the built Maven project."""
     require("javac", "mvn")
-    return _built("java", [*MAVEN, "test-compile", "dependency:copy-dependencies"])
+    examples = {f"src/main/java/{name}": code for name, code in java_files(CLIENTS_PAGE).items()}
+    examples["src/test/java/VisitsTest.java"] = java_files(RECIPES_PAGE)["VisitsTest.java"]
+    return _built("java", examples, ["mvn", "--batch-mode", "--quiet", "test-compile", "dependency:copy-dependencies"])
+
+
+def go_module() -> Path:
+    """Return the folder of the Go module, which has the programs `visits` and `counter`."""
+    require("go")
+    (program,), (test,) = blocks(page(CLIENTS_PAGE), "go"), blocks(page(RECIPES_PAGE), "go")
+    builds = ["go", "build", "-o", "visits"], ["go", "test", "-c", "-tags", "counter", "-o", "counter"]
+    return _built("go", {"visits.go": program, "visits_test.go": test}, *builds)
 
 
 def java(main: str, *arguments: str) -> list[str]:
     """Return the command that runs a class of the Java project."""
     target = java_project() / "target"
-    return ["java", *JVM_OPTIONS, "-cp", f"{target}/classes{os.pathsep}{target}/dependency/*", main, *arguments]
+    return ["java", "-cp", f"{target}/classes{os.pathsep}{target}/dependency/*", main, *arguments]
 
 
 def trust_store(authority: Path) -> dict[str, str]:
@@ -62,17 +86,19 @@ def trust_store(authority: Path) -> dict[str, str]:
     return {"JAVA_TOOL_OPTIONS": f"-Djavax.net.ssl.trustStore={store} -Djavax.net.ssl.trustStorePassword={password}"}
 
 
-def _built(name: str, build: list[str]) -> Path:
-    """Copy a project and run `build` in it, unless that was done with the same files."""
+def _built(name: str, examples: dict[str, str], *builds: list[str]) -> Path:
+    """Write a project and the manual's `examples` into a folder, and build them, unless that was done before."""
     source, folder = SCRIPTS / name, HOME / name
-    wanted = repr([build, [(path.name, path.read_text()) for path in sorted(source.rglob("*")) if path.is_file()]])
+    own = {str(path.relative_to(source)): path.read_text() for path in sorted(source.rglob("*")) if path.is_file()}
+    wanted = repr([builds, own, examples])
     HOME.mkdir(parents=True, exist_ok=True)
     with (HOME / f"{name}.lock").open("w") as lock:  # test files run in parallel
         fcntl.flock(lock, fcntl.LOCK_EX)
         ready = folder / "ready"
         if not ready.exists() or ready.read_text() != wanted:
             shutil.rmtree(folder, ignore_errors=True)
-            shutil.copytree(source, folder)
-            subprocess.run(build, cwd=folder, env=environment(), timeout=INSTALL_SECONDS_MAX, check=True)
+            write_files(folder, own | examples)
+            for build in builds:
+                subprocess.run(build, cwd=folder, env=environment(), timeout=INSTALL_SECONDS_MAX, check=True)
             ready.write_text(wanted)
     return folder

@@ -26,6 +26,10 @@
     </dependency>
     <dependency>
       <groupId>com.amazonaws</groupId><artifactId>amazon-dax-client</artifactId><version>1.0.230341.0</version>
+      <exclusions>
+        <!-- It asks for the SDK 1.11, which does not exist. -->
+        <exclusion><groupId>com.amazonaws</groupId><artifactId>*</artifactId></exclusion>
+      </exclusions>
     </dependency>
     <dependency><groupId>org.slf4j</groupId><artifactId>slf4j-nop</artifactId><version>1.7.36</version></dependency>
     <dependency>
