@@ -134,7 +134,7 @@ PURE = {
     "storagenode/vectors": "",
     "trizone/testing/check": "session call_sites checked_program monitor observed_cluster origins pytest_check "
     "results watchdog backoff baseline node_hook sarif second_call sources file_guard guessed_helpers other_plugins "
-    "project_modules write_journal failed_tests deviations",
+    "project_modules write_journal failed_tests deviations saved_files",
     "trizone/cluster/archive": "folder keys later_states",
     "trizone/cluster/catalog": "",
     "trizone/cluster/requests": "detours executor fan_out lane pushed_catalog pages",

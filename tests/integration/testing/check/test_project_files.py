@@ -1,5 +1,6 @@
 """A check leaves the project's files as its first run has written them, and as the user has edited them."""
 
+import errno
 import json
 import os
 import subprocess
@@ -11,8 +12,10 @@ import pytest
 from tests.support.checked.running import check
 from tests.support.handlers import needs_node
 from tests.support.sources import ROOT
+from tests.support.suites.running import run_python
+from trizone.testing.check import saved_files
 from trizone.testing.check.command.node_hook import NodeHook
-from trizone.testing.check.write_journal import COPY_BYTES_MAX
+from trizone.testing.check.write_journal import COPY_BYTES_MAX, WriteJournal
 from trizone.toolkit.local.aws_environment import dummy_environment
 
 pytestmark = pytest.mark.timeout(600)
@@ -58,6 +61,7 @@ def test_reruns_leave_no_results_and_a_partial_run_keeps_the_baseline(tmp_path):
     for name in ("golden.txt", "appended.log", "open.log", "by_a_child.txt"):
         assert (name, (tmp_path / name).read_text().strip()) == (name, "1")
     assert (tmp_path / "by_the_user.txt").read_text().count("edit") > 2
+    assert b"2" in saved_in(first.output)
     assert (tmp_path / "results.txt").read_text() == "2"
     assert (tmp_path / "junit.xml").read_text().count("<property ") == 1
 
@@ -103,8 +107,16 @@ def files_in(folder):
     return {str(each.relative_to(folder)): state(each) for each in folder.rglob("*")}
 
 
+def saved_in(summary):
+    """The contents of the files in the folder that the summary names."""
+    folder = Path(summary.partition("the files of its reruns to ")[2].splitlines()[0])
+    return [each.read_bytes() for each in folder.rglob("*") if each.is_file()]
+
+
 @pytest.fixture
-def project(tmp_path):
+def project(tmp_path, monkeypatch):
+    monkeypatch.setenv("TMPDIR", str(tmp_path))
+    monkeypatch.setattr("tempfile.tempdir", None)
     folder = tmp_path / "project"
     for name in ("written", "appended", "removed", "replaced", "linked", "edited", "old/deep/file", "moved/file"):
         (folder / name).parent.mkdir(parents=True, exist_ok=True)
@@ -261,7 +273,7 @@ from trizone.testing.check.write_journal import WriteJournal
 journal = WriteJournal(Path(sys.argv[1]), [Path.cwd()])
 with FileGuard(journal).undoing():
     exec(sys.argv[2])
-print(*journal.warnings.values())
+print(*journal.summary())
 """
 
 
@@ -272,10 +284,8 @@ def guarded(project, changes, *, check=True):
 
 
 @pytest.fixture(params=["python", pytest.param("node", marks=needs_node)])
-def undone(request, project, tmp_path, monkeypatch):
-    """Makes changes in one of the two languages, undoes them, and returns the warnings."""
-    monkeypatch.setenv("TMPDIR", str(tmp_path))
-    monkeypatch.setattr("tempfile.tempdir", None)
+def undone(request, project):
+    """Makes changes in one of the two languages, undoes them, and returns the summary."""
     for file in project.rglob("*"):
         os.utime(file, (1, 1))
 
@@ -286,7 +296,7 @@ def undone(request, project, tmp_path, monkeypatch):
         hook.journal.list_existing()
         run_with(hook, project, "node", "-e", in_node)
         hook.journal.undo()
-        return " ".join(hook.journal.warnings.values())
+        return " ".join(hook.journal.summary())
 
     return run
 
@@ -300,13 +310,13 @@ def test_the_undo_destroys_no_only_copy_and_writes_through_no_link(undone, tmp_p
     with (project / "large").open("w") as large:
         large.truncate(COPY_BYTES_MAX + 1)
     warnings = undone(RISKY_CHANGES, RISKY_IN_NODE)
-    expected["backup"] = expected.pop("removed")
-    expected |= {"moved-in": "outside", "edited.bak": "edited", "edited": "changed\n", "moved/file": "unseen\n"}
-    assert [each.read_text() for each in tmp_path.glob("saved-by-trizone-*/file")] == ["moved/file"]
+    del expected["removed"]
+    expected["edited"] = "changed\n"
+    assert {b"removed", b"outside", b"edited", b"unseen\n", b"by the test"} <= set(saved_in(warnings))
     assert {name: (project / name).read_text() for name in expected} == expected
     assert not list((tmp_path / "shared").iterdir())
     assert "large, which cannot be put back: it has over 32 MB" in warnings
-    assert "a rerun's new files stay" in warnings
+    assert not any((project / name).exists() for name in ("backup", "moved-in", "edited.bak", "file.bak"))
 
 
 CLOCK_TICK = "touch ../then; until touch ../now && [ ../now -nt ../then ]; do :; done"
@@ -348,20 +358,21 @@ def test_the_only_copy_of_a_file_stays_however_it_was_made(undone, project, size
     os.truncate(project / "written", size)
     os.utime(project / "written", (1, 1))
     content = (project / "written").read_bytes()
-    undone(*scripts(*steps))
-    assert any(each.read_bytes() == content for each in project.iterdir() if each.is_file())
+    summary = undone(*scripts(*steps))
+    written = project / "written"
+    assert (written.exists() and written.read_bytes() == content) or content in saved_in(summary)
 
 
 @needs_node
 @pytest.mark.parametrize("edit", ["WRITTEN", "an edit of another size"])
 @pytest.mark.parametrize(
-    ("holder", "steps"),
+    ("is_moved", "steps"),
     [
-        ("kept", [("rewrite", "written", "kept"), ("shell", "rm written")]),
-        ("written", [("shell", "mv written aside"), ("rewrite", "edited", "written"), ("shell", "mv aside written")]),
+        (True, [("rewrite", "written", "kept"), ("shell", "rm written")]),
+        (False, [("shell", "mv written aside"), ("rewrite", "edited", "written"), ("shell", "mv aside written")]),
     ],
 )
-def test_the_only_copy_of_an_edit_after_the_first_run_stays(project, edit, holder, steps):
+def test_the_only_copy_of_an_edit_after_the_first_run_stays(project, edit, is_moved, steps):
     hook = hook_for(project)
     run_with(hook, project, "node", "-e", "fs.chmodSync('written', 0o600)")
     hook.journal.keep_first_run()
@@ -371,7 +382,8 @@ def test_the_only_copy_of_an_edit_after_the_first_run_stays(project, edit, holde
     _, in_node = scripts(*steps)
     run_with(hook, project, "node", "-e", in_node)
     hook.journal.undo()
-    assert (project / holder).read_text() == edit
+    contents = saved_in(*hook.journal.summary()) if is_moved else [(project / "written").read_bytes()]
+    assert edit.encode() in contents
 
 
 @needs_node
@@ -382,7 +394,7 @@ def test_the_backup_of_a_first_runs_file_stays_if_a_script_overwrites_that_file(
     _, in_node = scripts(("rewrite", "result", "kept"), ("shell", "echo > result"))
     run_with(hook, project, "node", "-e", in_node)
     hook.journal.undo()
-    assert (project / "kept").read_text() == "of the first run"
+    assert saved_in(*hook.journal.summary()) == [b"of the first run"]
 
 
 def test_a_removal_that_fails_for_a_full_folder_leaves_the_users_edits_in_it(undone, project):
@@ -403,9 +415,72 @@ child_process.execSync("echo by the user > old/deep/file");
     assert (project / "old/empty").is_dir()
 
 
-def test_a_file_that_another_programs_output_replaces_is_saved(undone):
-    warning = undone(*scripts(("shell", "echo new > partial"), ("move", "partial", "written")))
-    assert saved_content(warning) == "written"
+def test_another_programs_output_that_replaces_a_file_is_saved(undone, project):
+    summary = undone(*scripts(("shell", "echo new > partial"), ("move", "partial", "written")))
+    assert (saved_in(summary), (project / "written").read_text()) == ([b"new\n"], "written")
+
+
+def changed_and_undone(project, **texts):
+    """Write the files as a rerun would, undo that, and return the summary."""
+    journal = WriteJournal(project.with_name("journal"), [project])
+    journal.begin()
+    for name, text in texts.items():
+        journal.before_write(str(project / name))
+        (project / name).write_text(text)
+    journal.undo()
+    return "\n".join(journal.summary())
+
+
+def test_at_the_bound_a_reruns_files_stay_beside_the_users(project, monkeypatch):
+    monkeypatch.setattr(saved_files, "BYTES_MAX", saved_files.BLOCK_BYTES + 10)
+    summary = changed_and_undone(project, small="small", large="too large to save", written="changed")
+    assert saved_in(summary) == [b"small"]
+    assert [each.read_text() for each in sorted(project.glob("written*"))] == ["written", "changed"]
+    assert (project / "large").read_text() == "too large to save"
+    assert f"files of reruns stay in the project, such as {project / 'large'}" in summary
+
+
+def test_only_the_oldest_checks_make_room(project, monkeypatch):
+    monkeypatch.setattr(saved_files, "BYTES_MAX", 2 * (saved_files.BLOCK_BYTES + 1))
+    summaries = []
+    for number in range(4):
+        summaries.append(changed_and_undone(project, new=str(number)))
+        os.utime(summaries[-1].rpartition(" to ")[2], (number, number))
+    assert list(map(saved_in, summaries)) == [[], [b"1"], [b"2"], [b"3"]]
+
+
+def test_files_move_between_file_systems_and_links_are_not_followed(project, tmp_path, monkeypatch):
+    def rename(*_):
+        raise OSError(errno.EXDEV, "Invalid cross-device link")
+
+    expected = files_in(project)
+    journal = WriteJournal(tmp_path / "journal", [project])
+    journal.begin()
+    for name in ("new", "to-a-folder"):
+        journal.before_entry_change(str(project / name))
+    (project / "new").write_text("new")
+    (project / "to-a-folder").symlink_to(project / "old")
+    monkeypatch.setattr(os, "rename", rename)
+    journal.undo()
+    assert files_in(project) == expected
+    assert saved_in(*journal.summary()) == [b"new"]
+    assert [each.readlink() for each in tmp_path.glob(".saved-by-trizone-*/**/to-a-folder")] == [project / "old"]
+
+
+def test_a_link_in_place_of_the_saved_files_is_not_used(project, tmp_path):
+    (elsewhere := tmp_path / "elsewhere").mkdir()
+    saved_files.SavedFiles().top.symlink_to(elsewhere)
+    assert saved_in(changed_and_undone(project, new="new")) == [b"new"]
+    assert not list(elsewhere.iterdir())
+
+
+@pytest.mark.slow
+def test_git_and_pytest_overlook_saved_files_in_the_project(project, monkeypatch):
+    monkeypatch.setattr("tempfile.tempdir", str(project))
+    subprocess.run(["git", "init", "-q"], cwd=project, check=True)
+    assert saved_in(changed_and_undone(project, **{"test_new.py": "def test_it(): 0"})) == [b"def test_it(): 0"]
+    assert "saved" not in subprocess.check_output(["git", "status", "--short"], cwd=project, text=True)
+    assert run_python(project, "pytest", "--collect-only").returncode == pytest.ExitCode.NO_TESTS_COLLECTED
 
 
 def test_a_file_that_is_moved_out_and_back_gives_no_warning(undone, project):
@@ -420,14 +495,14 @@ def test_a_signal_waits_until_the_files_are_back(project):
 for name in ("appended", "written"):
     Path(name).write_text("changed")
 copy = shutil.copyfile
-shutil.copyfile = lambda *paths: (os.kill(os.getpid(), 15), copy(*paths))
+shutil.copyfile = lambda *paths, **options: (os.kill(os.getpid(), 15), copy(*paths, **options))
 """
     assert guarded(project, changes, check=False).returncode == -15
     assert files_in(project) == expected
 
 
 def saved_content(warning):
-    return Path(warning.partition("earlier content is in ")[2].rstrip(".\n")).read_text()
+    return Path(warning.partition("earlier content is in ")[2].partition(". The check")[0]).read_text()
 
 
 FULL_DISK = """
@@ -438,8 +513,7 @@ shutil.copyfile = copy_nothing
 
 
 @pytest.mark.parametrize("obstacle", ["os.makedirs('written/in the way')", FULL_DISK], ids=["folder", "full disk"])
-def test_a_file_that_cannot_be_put_back_keeps_its_copy(project, tmp_path, monkeypatch, obstacle):
-    monkeypatch.setenv("TMPDIR", str(tmp_path))
+def test_a_file_that_cannot_be_put_back_keeps_its_copy(project, obstacle):
     assert saved_content(guarded(project, f"os.remove('written')\n{obstacle}").stdout) == "written"
 
 

@@ -186,8 +186,8 @@ class _Program:
 
     @property
     def warnings(self) -> list[str]:
-        """The lines about what the check could not see, or could not undo."""
-        return [*self._warnings, *self._hook.journal.warnings.values()]
+        """The lines about what the check could not see, and about the files of its reruns."""
+        return [*self._warnings, *self._hook.journal.summary()]
 
     async def first_run(self) -> tuple[int, dict[str, RecordedRun]]:
         """Return the exit code and each test's run. The output goes to the user. Raises _InterruptedError."""

@@ -8,12 +8,15 @@ from __future__ import annotations
 
 import gc
 import os
+import shutil
 import signal
 import sys
 import threading
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
+from functools import partial
 from io import BufferedWriter, TextIOWrapper
+from pathlib import Path
 from typing import IO, Any, Final
 
 from trizone.testing.check.write_journal import WriteJournal
@@ -21,7 +24,7 @@ from trizone.testing.check.write_journal import WriteJournal
 _EVENTS: Final = frozenset(
     (
         *("open", "os.truncate", "os.utime", "os.chmod", "os.mkdir", "os.link", "os.symlink"),
-        *("os.remove", "os.rmdir", "shutil.rmtree", "os.rename", "shutil.copyfile"),
+        *("os.remove", "os.rmdir", "shutil.rmtree", "os.rename"),
     )
 )
 _CHANGING: Final = os.O_WRONLY | os.O_RDWR | os.O_CREAT | os.O_TRUNC
@@ -34,7 +37,7 @@ class FileGuard:
     def __init__(self, journal: WriteJournal) -> None:
         self._journal = journal
         self._is_watching = False
-        self._open_files = list(_open_files(journal))
+        self._open_files = {file: os.path.realpath(file.name) for file in _open_files(journal)}
         journal.list_existing()
         sys.addaudithook(self._on_event)
 
@@ -42,7 +45,7 @@ class FileGuard:
     def undoing(self) -> Iterator[None]:
         """Undo the block's changes when it ends."""
         self._journal.begin()
-        positions = _positions(self._open_files)
+        positions = _positions(list(self._open_files))
         self._is_watching = True
         try:
             yield
@@ -50,7 +53,8 @@ class FileGuard:
             self._is_watching = False
             with _deferring_signals():
                 for file, position in _positions(list(positions)).items():
-                    if position > positions[file]:
+                    copy_end = partial(_copy_end, positions[file])
+                    if position > positions[file] and self._journal.save(self._open_files[file], copy_end):
                         with suppress(OSError):
                             file.seek(positions[file])
                             file.truncate()
@@ -72,12 +76,16 @@ class FileGuard:
                 case ("os.link", source, target, -1, -1):
                     journal.before_write(os.fsdecode(source))  # a new link counts as a change of the file
                     journal.before_entry_change(os.fsdecode(target))
-                case ("shutil.copyfile", source, target):
-                    journal.before_copy(os.fsdecode(source), os.fsdecode(target))
                 case ("shutil.rmtree", path, None) | ("shutil.rmtree", path):
                     journal.before_tree_removal(os.fsdecode(path))
                 case ("os.rename", source, target, -1, -1):
                     journal.before_move(os.fsdecode(source), os.fsdecode(target))
+
+
+def _copy_end(start: int, source: str, target: Path) -> None:
+    with open(source, "rb") as whole, open(target, "wb") as end:
+        whole.seek(start)
+        shutil.copyfileobj(whole, end)
 
 
 @contextmanager

@@ -233,7 +233,7 @@ class CheckPlugin:
                 for test in [each for each in self._items if each in self._disturbed]:
                     rerun({test: None})
             finally:
-                self._warnings += journal.warnings.values()
+                self._warnings += journal.summary()
 
     def _rerun(self, guard: FileGuard, plan: Plan) -> dict[str, RecordedRun]:
         """Run the plan's only test again, on fresh tables."""

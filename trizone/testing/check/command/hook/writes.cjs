@@ -10,7 +10,6 @@ const { settings, stringify } = require("./channel.cjs");
 
 const { notes, guarded, unguarded, unguardedNames, copyBytesMax } = settings.journal;
 const real = { ...fs, realpathSync: fs.realpathSync.native }; // a test may replace them
-const { parse } = JSON;
 const CHANGING = fs.constants.O_WRONLY | fs.constants.O_RDWR | fs.constants.O_CREAT | fs.constants.O_TRUNC;
 
 function guards(file) {
@@ -48,23 +47,15 @@ function noteFile(file) {
   return path.join(notes, `${createHash("sha256").update(file).digest("hex")}.json`);
 }
 
-function noteOf(file) {
-  return real.existsSync(noteFile(file)) ? parse(real.readFileSync(noteFile(file), "utf8")) : { state: "unknown" };
-}
-
-function save(note, flags = "wx", file = noteFile(note.path)) {
+function save(note) {
   let descriptor;
   try {
-    descriptor = real.openSync(file, flags);
+    descriptor = real.openSync(noteFile(note.path), "wx");
   } catch {
     return; // another process has been faster
   }
   real.writeSync(descriptor, stringify(note));
   real.closeSync(descriptor);
-}
-
-function begunMs() {
-  return statusOf(path.join(notes, "begun")).ctimeMs;
 }
 
 /** Notes a path and its folders, unless that has been done. */
@@ -78,7 +69,8 @@ function note(file) {
 function stateOf(file) {
   const status = statusOf(file);
   if (!status) return { state: "absent" };
-  if (status.ctimeMs > begunMs()) return { state: "unknown" }; // changed by an unseen process
+  const begun = statusOf(path.join(notes, "begun"));
+  if (status.ctimeMs > begun.ctimeMs) return { state: "unknown" }; // changed by an unseen process
   if (status.isSymbolicLink()) return { state: "link", content: real.readlinkSync(file) };
   if (status.isDirectory()) return { state: "folder" };
   if (!status.isFile()) return { state: "unknown" };
@@ -91,12 +83,6 @@ function stateOf(file) {
   }
   const inode = String(real.lstatSync(file, { bigint: true }).ino);
   return { state: "file", content, mode: status.mode & 0o7777, modified_s: status.mtimeMs / 1000, inode };
-}
-
-/** Returns whether nothing is lost if the file is deleted after a move: it is put back, or is this run's own. */
-function isReplaceable(file) {
-  if (!guards(file)) return statusOf(file).mtimeMs >= begunMs();
-  return !["unknown", "uncopied", "displaced"].includes(noteOf(file).state);
 }
 
 function beforeWrite(file) {
@@ -125,24 +111,7 @@ function beforeRemoval(file, options) {
 function beforeCopy(source, target) {
   const [from, to] = [source, target].map((each) => entry(absolute(each)));
   if (!guards(to)) return;
-  for (const each of tree(from)) noteCopy(each, to + each.slice(from.length));
-}
-
-/** Notes a copy's target, which is kept as a backup if its source is changed and cannot be put back. */
-function noteCopy(source, target) {
-  note(target);
-  const status = statusOf(source);
-  if (guards(target) && status.isFile() && status.mtimeMs < begunMs()) saveBackup(source, target);
-}
-
-function saveBackup(original, backup) {
-  save({ path: backup, state: "backup", content: original }, "w", `${noteFile(backup)}.backup.json`);
-}
-
-/** Lets a backup stay one under its new name. */
-function moveBackup(source, target) {
-  const file = `${noteFile(source)}.backup.json`;
-  if (real.existsSync(file)) saveBackup(parse(real.readFileSync(file, "utf8")).content, target);
+  for (const each of tree(from)) note(to + each.slice(from.length));
 }
 
 function beforeLink(source, target) {
@@ -152,17 +121,7 @@ function beforeLink(source, target) {
 
 function beforeMove(source, target) {
   beforeTreeRemoval(source);
-  const [from, to] = [source, target].map((each) => entry(absolute(each)));
-  if (!guards(to)) return;
-  for (const each of tree(from)) {
-    const moved = to + each.slice(from.length);
-    note(moved);
-    moveBackup(each, moved);
-    if (isReplaceable(each)) continue;
-    const earlier = noteOf(moved);
-    const state = ["file", "displaced"].includes(earlier.state) ? "displaced" : "unknown";
-    save({ ...earlier, path: moved, state }, "w");
-  }
+  beforeCopy(source, target);
 }
 
 /** What to note before each function of node:fs, given its arguments. Streams use `open`. */
@@ -173,7 +132,7 @@ const BEFORE = {
   truncate: beforeWrite,
   utimes: beforeWrite,
   chmod: beforeWrite,
-  copyFile: (source, target) => noteCopy(resolved(absolute(source)), resolved(absolute(target))),
+  copyFile: (_, target) => beforeWrite(target),
   mkdir: beforeEntryChange,
   link: beforeLink,
   symlink: (_, target) => beforeEntryChange(target),
