@@ -114,16 +114,21 @@ def active_caches(command: Sequence[str], *, also_of_project: bool) -> list[Runn
 
 
 def possible_caches(command: Sequence[str], *, also_of_project: bool) -> list[RunnerCache]:
-    """Return the caches that the command names, and perhaps those of the current folder, unless it turns them off."""
-    words = {os.path.basename(word) for word in re.split(r"""[\s;&|()"']+""", " ".join(command))}
+    """Return the caches that the command or its script names, and perhaps the current folder's, unless they are off."""
+    words = _words(" ".join(command))
+    scripts = [each for each in command if each.endswith(".sh")] + (["Makefile"] if "make" in words else [])
+    all_words = words.union(*(_words(read_beginning(each) or "") for each in scripts))
     found = []
     for cache in RUNNER_CACHES:
-        if cache.option in words:
-            continue
-        is_named = not words.isdisjoint(cache.words)
-        if (is_named and not cache.text) or ((is_named or also_of_project) and _is_in_project(cache)):
+        is_certain = not words.isdisjoint(cache.words) and not cache.text
+        may_run = also_of_project or not all_words.isdisjoint(cache.words)
+        if cache.option not in all_words and (is_certain or (may_run and _is_in_project(cache))):
             found.append(cache)
     return found
+
+
+def _words(script: str) -> set[str]:
+    return {os.path.basename(word) for word in re.split(r"""[\s;&|()@"']+""", script)}
 
 
 def _is_in_project(cache: RunnerCache) -> bool:

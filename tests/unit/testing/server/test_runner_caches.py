@@ -50,6 +50,8 @@ CASES = [  # The command, the project's files, whether it has sent requests, and
     (["./gradlew", "test"], {"build.gradle": ""}, False, []),
     (["make", "test"], {"build.gradle.kts": ""}, False, ["--rerun-tasks"]),
     (["make", "test"], {"build.gradle.kts": ""}, True, []),
+    (["make", "test"], {"build.gradle": "", "Makefile": "test:\n\t@./gradlew test"}, True, ["--rerun-tasks"]),
+    (["./ci.sh"], {"build.gradle": "", "ci.sh": "gradle test --rerun-tasks  # to the moon"}, False, []),
     (["mvn", "test"], {"pom.xml": "<project/>"}, False, []),
     (["./mvnw", "test"], EXTENSION, True, ["-Dmaven.build.cache.enabled=false"]),
     (["pytest", "--testmon"], {}, True, ["--no-testmon"]),
