@@ -43,6 +43,12 @@ class RouterMetrics(Collector):
         for kind, count in router.limits.refused.items():
             limited.add_metric((kind,), count)
         yield limited
+        handshakes = CounterMetricFamily(
+            "trizone_router_failed_handshakes", "Clients that could not connect because of TLS.", labels=("cause",)
+        )
+        for cause, count in router.handshakes.counts.items():
+            handshakes.add_metric((cause.value,), count)
+        yield handshakes
         waits = CounterMetricFamily(
             "trizone_router_index_waits", "Reads of global indexes that waited for writes.", labels=("outcome",)
         )

@@ -23,6 +23,7 @@ from trizone.cache.ports import Announced
 from trizone.cluster.cache_routes import CONTROL_ACTION
 from trizone.cluster.cache_settings import CacheSettings
 from trizone.cluster.ids import zones_of
+from trizone.cluster.net.handshakes import FailedHandshakes
 from trizone.cluster.net.listener import Listener, bind
 from trizone.cluster.runtime.clock import Clock
 from trizone.cluster.runtime.tasks import Tasks
@@ -69,6 +70,7 @@ class CacheService:
             refresh_delay_s=settings.dax_refresh_delay,
         )
         self.transports: set[asyncio.Transport] = set()  # all open connections
+        self.handshakes = FailedHandshakes(clock.boottime, "dax")
         self.endpoint = ""
         """The URL for clients, while it listens."""
         self._advertised: Announced | None = None
@@ -86,7 +88,7 @@ class CacheService:
             raise SettingsError(_NEEDS_TLS)
         # Connections inherit it. Idle ones stay open, so those of vanished hosts would fill the limit for good.
         bound.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
-        self._listener = Listener(bound, lambda: _CachePortConnection(self), self.tls)
+        self._listener = Listener(bound, lambda: _CachePortConnection(self), self.tls, self.handshakes)
         host = self._settings.listen.rpartition(":")[0]
         self.endpoint = f"dax{'s' if self.tls else ''}://{host}:{self._listener.port}"
         if self.tls is not None:
@@ -183,6 +185,7 @@ class _CachePortConnection(asyncio.Protocol):
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         self._transport = cast(asyncio.Transport, transport)
+        self._address = (transport.get_extra_info("peername") or ("",))[0]
         self._timer = asyncio.get_running_loop().call_later(FIRST_BYTES_TIMEOUT_S, self._transport.abort)
         self._service.transports.add(self._transport)
         if len(self._service.transports) > CONNECTIONS_MAX:
@@ -194,6 +197,8 @@ class _CachePortConnection(asyncio.Protocol):
         elif self._received or data[0] == GREETING[0]:
             self._add_to_command(data)
         else:
+            if self._service.tls is None:
+                self._service.handshakes.add_if_tls(data, self._address)
             self._timer.cancel()
             self._dax = DaxConnection(self._service.cache, self._service.announce)
             self._dax.connection_made(self._transport)

@@ -127,3 +127,9 @@ def refusal(status: int, message: str, type_: str = "SerializationException") ->
     name = "Message" if type_ == "SerializationException" else "message"  # as DynamoDB spells it
     body = b'{"__type":"com.amazon.coral.service#%b","%b":"%b"}' % (type_.encode(), name.encode(), message.encode())
     return HttpResponse(status, body, _NO_REQUEST_ID)
+
+
+def needs_https() -> bytes:
+    """Return the whole response to plain HTTP at a port with TLS."""
+    answer = refusal(400, "This port serves HTTPS; begin the endpoint with https://.")
+    return b"".join(encode(answer, {}, b"", b"connection: close\r\n"))

@@ -26,6 +26,7 @@ from trizone.api.http.exchange import HttpExchange
 from trizone.api.http.heads import content_length, head_without_upgrade, merge_repeated_header, size_of_head
 from trizone.api.http.limits import Limits, client_of
 from trizone.api.http.messages import Handle, HttpRequest, HttpResponse, may_be_retry
+from trizone.cluster.net.handshakes import FailedHandshakes, HandshakeCause
 from trizone.cluster.net.tls_transport import READ_AHEAD_BYTES, PacedTlsTransport
 from trizone.cluster.runtime.clock import Clock
 from trizone.dynamo.errors import internal, overloaded
@@ -58,6 +59,7 @@ class ConnectionHost(Protocol):
     cross_origin: CrossOrigin
     intake: BodyIntake
     replies: UnsentReplies
+    handshakes: FailedHandshakes
     headers_max: int
     body_max: int
     now: int  # the boottime in whole seconds, as of the server's last tick
@@ -131,6 +133,9 @@ class HttpConnection(asyncio.BufferedProtocol):
 
     def connection_lost(self, exc: Exception | None) -> None:  # noqa: ARG002
         """Release the connection. Pending responses are discarded."""
+        is_unused = not (self._target or self._head_bytes) and self.server.now - self._waiting_since <= 1
+        if self._is_secure and is_unused and (self._is_half_closed or self._state == "open"):
+            self.server.handshakes.add(HandshakeCause.CLOSED, self._address)  # Node.js checks after the handshake
         self._transport = None
         self._parser = _NO_PARSER
         _abandon(self.server, self._pending)
@@ -193,6 +198,8 @@ class HttpConnection(asyncio.BufferedProtocol):
         try:
             self._feed(data)
         except httptools.HttpParserError:
+            if not (self._is_secure or self._target):
+                self.server.handshakes.add_if_tls(bytes(data), self._address)
             self._reject(refusal(400, "The request is not HTTP/1.1."))
         if self._head_bytes > self.server.headers_max:
             self._reject(refusal(400, "The headers are too long."))

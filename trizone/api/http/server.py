@@ -14,6 +14,7 @@ from trizone.api.http.connection import HttpConnection
 from trizone.api.http.cross_origin import CrossOrigin
 from trizone.api.http.limits import Limits
 from trizone.api.http.messages import Handle, HttpRequest
+from trizone.cluster.net.handshakes import FailedHandshakes
 from trizone.cluster.runtime.clock import Clock
 
 HEADERS_MAX = 16 << 10
@@ -64,6 +65,7 @@ class HttpServer:
         self.abandon = abandon
         self.intake = BodyIntake(bodies_max, wait_seconds)  # bounds the memory of the request bodies that are arriving
         self.replies = replies or UnsentReplies()  # bounds that of the responses that clients have not read yet
+        self.handshakes = FailedHandshakes(clock.boottime)
         self.large_buffer = memoryview(bytearray(LARGE_READ_BYTES))
         self.small_buffer = self.large_buffer[:SMALL_READ_BYTES]
         self.headers_max = headers_max

@@ -10,6 +10,7 @@ import socket
 from collections.abc import Callable
 from typing import Any
 
+from trizone.cluster.net.handshakes import FailedHandshakes, HandshakeCause, begins_tls, cause_of
 from trizone.cluster.net.tls_transport import RECEIVE_BYTES
 from trizone.cluster.security.https import HANDSHAKE_SECONDS, HttpsContext
 
@@ -25,6 +26,8 @@ megabytes in the kernel, and a thousand waiting ones would exhaust TCP's memory.
 """
 PAUSE_SECONDS = 0.25
 """How long connections stay in the kernel's queue when the process is out of descriptors or memory."""
+DISCARDED_READS_MAX = 256
+"""Bounds the input that is read from a client that sends plain text to a port with TLS."""
 _EXHAUSTED = (errno.EMFILE, errno.ENFILE, errno.ENOBUFS, errno.ENOMEM)
 _REASONS = {errno.EADDRINUSE: "the port is in use", errno.EADDRNOTAVAIL: "this machine does not have that address"}
 
@@ -84,11 +87,20 @@ class Listener:
 
     uvloop's own server accepts one connection per turn of the event loop. A turn of a busy router takes tens of
     milliseconds, so hundreds of new clients would wait for seconds.
+
+    With `https`, it reports failed handshakes to `failures`, and sends `plain_answer` to a client without TLS.
     """
 
     def __init__(
-        self, bound: socket.socket, protocol: Callable[[], asyncio.BaseProtocol], https: HttpsContext | None = None
+        self,
+        bound: socket.socket,
+        protocol: Callable[[], asyncio.BaseProtocol],
+        https: HttpsContext | None = None,
+        failures: FailedHandshakes | None = None,
+        plain_answer: bytes = b"",
     ) -> None:
+        self._failures = failures
+        self._plain_answer = plain_answer
         self.port: int = bound.getsockname()[1]
         self._socket = bound
         self._protocol = protocol
@@ -118,7 +130,7 @@ class Listener:
     def _accept(self) -> None:
         for _ in range(ACCEPTS_PER_TURN):
             try:
-                connection, _address = self._socket.accept()
+                connection, peer = self._socket.accept()
             except BlockingIOError:
                 return
             except OSError as error:
@@ -127,7 +139,7 @@ class Listener:
                     return
                 continue  # accept(2) also reports network errors of the new connection
             self._pause = None
-            self._open(connection)
+            self._open(connection, peer[0])
 
     def _back_off(self, error: OSError) -> None:
         """Stop accepting for `PAUSE_SECONDS`. The socket stays readable, so watching it would spin the loop."""
@@ -136,16 +148,62 @@ class Listener:
         self._loop.remove_reader(self._socket.fileno())
         self._pause = self._loop.call_later(PAUSE_SECONDS, self._watch)
 
-    def _open(self, connection: socket.socket) -> None:
-        tls: dict[str, Any] = {}
-        if self._https is not None:
-            tls = {"ssl": self._https.context, "ssl_handshake_timeout": HANDSHAKE_SECONDS}
-        task = self._loop.create_task(self._loop.connect_accepted_socket(self._protocol, connection, **tls))
+    def _open(self, connection: socket.socket, address: str) -> None:
+        if self._https is None:
+            task = self._loop.create_task(self._open_plain(connection))
+        else:
+            task = self._loop.create_task(self._open_secure(connection, address, self._https))
         self._opening.add(task)
         task.add_done_callback(self._opened)
+
+    async def _open_plain(self, connection: socket.socket) -> None:
+        await self._loop.connect_accepted_socket(self._protocol, connection)
+
+    async def _open_secure(self, connection: socket.socket, address: str, https: HttpsContext) -> None:
+        """Look at the client's first bytes, and make the handshake if they begin one."""
+        with contextlib.ExitStack() as closing:
+            closing.enter_context(connection)
+            protocol = self._protocol()
+            connection.setblocking(False)
+            async with asyncio.timeout(HANDSHAKE_SECONDS):
+                first = await self._peek(connection)
+                if first and not begins_tls(first):
+                    self._report(HandshakeCause.PLAINTEXT, address)
+                    await self._answer_plain(connection)
+            if not begins_tls(first):
+                return
+            closing.pop_all()
+        try:
+            await self._loop.connect_accepted_socket(
+                lambda: protocol, connection, ssl=https.context, ssl_handshake_timeout=HANDSHAKE_SECONDS
+            )
+        except OSError as error:
+            self._report(cause_of(error), address, getattr(error, "reason", None) or "")
+
+    async def _peek(self, connection: socket.socket) -> bytes:
+        """Wait for the client's first bytes, and return them without taking them. There are none if it has gone."""
+        is_readable = asyncio.Event()
+        self._loop.add_reader(connection.fileno(), is_readable.set)
+        try:
+            await is_readable.wait()
+        finally:
+            self._loop.remove_reader(connection.fileno())
+        return connection.recv(2, socket.MSG_PEEK)
+
+    async def _answer_plain(self, connection: socket.socket) -> None:
+        """Send the answer, and discard the request. Closing with unread input would reset the connection instead."""
+        await self._loop.sock_sendall(connection, self._plain_answer)
+        connection.shutdown(socket.SHUT_WR)
+        for _ in range(DISCARDED_READS_MAX):
+            if not await self._loop.sock_recv(connection, RECEIVE_BYTES):
+                return
+
+    def _report(self, cause: HandshakeCause, address: str, detail: str = "") -> None:
+        if self._failures is not None:
+            self._failures.add(cause, address, detail)
 
     def _opened(self, task: asyncio.Task[Any]) -> None:
         self._opening.discard(task)
         error = None if task.cancelled() else task.exception()
-        if error is not None and not isinstance(error, OSError):  # a failed handshake is the client's problem
+        if error is not None and not isinstance(error, OSError):  # the client has gone, or has sent nothing in time
             _log.error("cannot open a connection", exc_info=error)

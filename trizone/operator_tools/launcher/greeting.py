@@ -10,6 +10,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
+from trizone.cluster.net.handshakes import TRUST_TABLE
 from trizone.operator_tools.launcher.options import UpOptions
 from trizone.toolkit.local.ports import ALL_ADDRESSES
 from trizone.toolkit.terminal.text import command_line, counted
@@ -54,13 +55,12 @@ def greeting(cluster: Started, options: UpOptions) -> str:
     place = "data is gone when it stops" if options.ephemeral else f"data in {cluster.data}"
     indent = " " * len("    dynamodb = boto3.resource(")
     keys = "" if cluster.enforces else f',\n{indent}aws_access_key_id="any", aws_secret_access_key="any"'
-    bundle = cluster.certificates and shlex.quote(str(cluster.certificates / "ca.pem"))
     return _paragraphs(
         f"Trizone is ready at {cluster.endpoint}  ({shape}; {place})",
         cluster.console and f"The console is at {cluster.console}",
         cluster.dax and f"DAX clients connect to {cluster.dax}",
         _access([cluster], options),
-        f"    export AWS_CA_BUNDLE={bundle}" if bundle else "",
+        _trust(cluster),
         "    import boto3\n"
         f'    dynamodb = boto3.resource("dynamodb", endpoint_url="{cluster.endpoint}", '
         f'region_name="{cluster.region}"{keys})',
@@ -90,6 +90,17 @@ def regions_greeting(clusters: Sequence[Started], options: UpOptions) -> str:
 def _paragraphs(*paragraphs: str) -> str:
     """Join the paragraphs that are not empty."""
     return "\n\n".join(filter(None, paragraphs))
+
+
+def _trust(cluster: Started) -> str:
+    """Return the paragraphs on trusting the certificate of a cluster with TLS."""
+    if not cluster.certificates:
+        return ""
+    return _paragraphs(
+        "Clients must trust the cluster's authority. This serves Python, Go and the AWS CLI; for other SDKs, see\n"
+        f"{TRUST_TABLE}",
+        f"    export AWS_CA_BUNDLE={shlex.quote(str(cluster.certificates / 'ca.pem'))}",
+    )
 
 
 def _access(clusters: Sequence[Started], options: UpOptions) -> str:

@@ -23,6 +23,7 @@ from typing import Any, Final, TypeAlias
 import orjson
 
 from trizone.api.http.messages import OWN_REGION_HEADER
+from trizone.cluster.net.handshakes import TRYING_PROTOCOL
 from trizone.cluster.security.signing import SigningKey, signed_headers
 from trizone.cluster.security.sigv4 import SERVICE
 from trizone.dynamo.backoff import Backoff
@@ -271,6 +272,8 @@ class DynamoClient:
         if endpoint.scheme == "http":
             return http.client.HTTPConnection(endpoint.host, endpoint.port, timeout=timeout_s)
         trusted = client_tls_context(self.variables.get("AWS_CA_BUNDLE") or os.environ.get("AWS_CA_BUNDLE", ""))
+        if not self.endpoint.scheme:
+            trusted.set_alpn_protocols(["http/1.1", TRYING_PROTOCOL])
         return http.client.HTTPSConnection(endpoint.host, endpoint.port, timeout=timeout_s, context=trusted)
 
 

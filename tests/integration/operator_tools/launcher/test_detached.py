@@ -4,9 +4,13 @@ from __future__ import annotations
 
 import json
 import os
+import re
 import shutil
 import signal
+import socket
+import ssl
 import subprocess
+import urllib.request
 from pathlib import Path
 from types import SimpleNamespace
 from unittest.mock import patch
@@ -219,6 +223,16 @@ def test_a_cluster_started_with_closed_streams_keeps_its_lock(tmp_path):
     finally:
         os.kill(launcher, signal.SIGTERM)
     eventually(lambda: not directory.in_use(), timeout=60)
+
+
+def test_the_log_explains_a_client_that_does_not_trust_the_authority(cluster):
+    with socket.create_connection(("127.0.0.1", cluster.port)) as plain, pytest.raises(ssl.SSLCertVerificationError):
+        ssl.create_default_context().wrap_socket(plain, server_hostname="127.0.0.1")
+    expected = "a TLS handshake with 127.0.0.1 failed: the client does not trust the certificate"
+    eventually(lambda: expected in finished("logs", "--data", str(cluster.data)).stdout, "the router logs it")
+    (router,) = [each for each in DataDirectory(cluster.data).run_file().processes if each.role == "router"]
+    with urllib.request.urlopen(f"http://{router.metrics}/metrics") as metrics:
+        assert re.search(rb'^trizone_router_failed_handshakes_total{cause="untrusted"} [1-9]', metrics.read(), re.M)
 
 
 def test_with_mutual_tls_a_router_runs_only_the_commands_of_its_role(cluster, monkeypatch):
