@@ -11,13 +11,11 @@ from __future__ import annotations
 import re
 from collections.abc import Collection, Iterable, Iterator
 from dataclasses import replace
-from functools import cache, lru_cache
+from functools import lru_cache
 from itertools import islice, takewhile
 
-from trizone.cluster.cache_routes import DAX_ACTIONS, SERVE_ACTION
 from trizone.dynamo.access.condition_keys import (
     CONDITION_KEYS,
-    DEPENDENT_ACTIONS,
     key_suggestion,
     readable_statements,
     unknown_keys,
@@ -25,21 +23,13 @@ from trizone.dynamo.access.condition_keys import (
 from trizone.dynamo.access.policy import Patterns, Statement
 from trizone.dynamo.access.readings import ambiguities
 from trizone.dynamo.access.wildcards import glob
-from trizone.dynamo.spelling import closest, suggestion
 from trizone.router.access.permissions import FINE_GRAINED_KEYS, SEARCH_ACTION
-from trizone.router.access.table_permissions import REPLICA_ACTIONS, WITNESS_ACTIONS
+from trizone.router.admin.action_names import action_warning, is_of_another_service
 from trizone.router.apis.registry import APIS
 
 WARNINGS_MAX = 10
 CACHED_POLICIES_MAX = 4_096
 """A live status asks about every policy again and again."""
-_OTHER_ACTIONS = (
-    *(f"dynamodb:{name}" for names in (*REPLICA_ACTIONS.values(), *WITNESS_ACTIONS.values()) for name in names),
-    *("cloudformation:TagResource", "cloudformation:UntagResource"),
-    *DEPENDENT_ACTIONS,
-    *DAX_ACTIONS,
-    SERVE_ACTION,
-)
 
 
 def policy_warnings(
@@ -53,6 +43,7 @@ def policy_warnings(
         f"statement {number}: {text}"
         for check in checks
         for number, statement in enumerate(statements, 1)
+        if not _is_for_other_services(statement)
         for text in check(statement)
     )
     return list(islice(found, WARNINGS_MAX))
@@ -151,14 +142,14 @@ def _wrong_path(arn: str, owner: str) -> str:
 
 
 def _action_names(statement: Statement) -> Iterator[str]:
-    """Yield a warning for each action of the statement that no request needs."""
-    for action in statement.actions.texts:
-        name = action.removeprefix("dynamodb:")
-        if name in _judged_as():
-            yield f"the action {action!r} never matches: that operation needs {', '.join(_judged_as()[name])}."
-        elif not any(glob(action).matches(known.lower()) for known in (*_actions().values(), *_OTHER_ACTIONS)):
-            meant = _actions().get(closest(name, _actions()) or "")
-            yield f"the action {action!r} is unknown and never matches.{suggestion(meant)}"
+    """Yield a warning for each action of the statement that never matches, unless it is merely allowed on AWS."""
+    return filter(None, (action_warning(each, is_denied=statement.deny) for each in statement.actions.texts))
+
+
+def _is_for_other_services(statement: Statement) -> bool:
+    """Return whether the statement only allows what other services do, so that none of its parts matters here."""
+    actions = statement.actions
+    return not (statement.deny or actions.inverted) and all(map(is_of_another_service, actions.texts))
 
 
 def _key_names(statement: Statement) -> Iterator[str]:
@@ -172,22 +163,3 @@ def _key_names(statement: Statement) -> Iterator[str]:
             yield f"{SEARCH_ACTION} is never allowed under a condition on {key}. Give it a statement of its own."
     for key in unknown_keys(statement):
         yield f"the condition key {key!r} is unknown, so no request has it.{key_suggestion(key)}"
-
-
-@cache
-def _judged_as() -> dict[str, tuple[str, ...]]:
-    """Return the IAM actions that stand in for each operation which is not an action itself."""
-    return {
-        (api.prefix + name).lower(): spec.actions for api in APIS for name, spec in api.specs.items() if spec.actions
-    }
-
-
-@cache
-def _actions() -> dict[str, str]:
-    """Actions by their lower-case name, without the service for those of DynamoDB."""
-    return {
-        (api.prefix + name).lower(): f"{api.signing_name}:{name}"
-        for api in APIS
-        for operation in api.shapes
-        for name in _judged_as().get((api.prefix + operation).lower(), (operation,))
-    }

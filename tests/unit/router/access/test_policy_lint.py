@@ -124,3 +124,43 @@ def test_each_example_in_the_manual_is_a_whole_policy_without_warnings():
     for example in examples:
         assert policy_of(example)
         assert policy_warnings(example, OWN, REGIONS) == []
+
+
+@pytest.mark.parametrize(
+    "action",
+    [
+        *("dynamodb:DescribeReservedCapacity", "dynamodb:DescribeReservedCapacityOfferings", "dynamodb:Purchase*"),
+        *("dynamodb:StartAwsBackupJob", "cloudwatch:PutMetricData", "iam:PassRole", "logs:*", "sts:AssumeRole"),
+        *(
+            "kinesis:PutRecord",
+            "kinesis:GetRecords",
+            "lambda:InvokeFunction",
+            "dax:DescribeClusters",
+            "s3:GetObjectAcl",
+        ),
+    ],
+)
+def test_an_action_of_aws_is_allowed_in_silence_but_named_in_a_deny(action):
+    assert warnings({"Effect": "Allow", "Action": ["dynamodb:GetItem", action]}) == []
+    assert "never matches" in warnings({"Action": action})[0]
+
+
+@pytest.mark.parametrize(
+    "action",
+    [
+        "dynamodb:GetItems",
+        "dynamdb:GetItem",
+        "ddb:Query",
+        "dynamodbstreams:GetRecords",
+        "dax:GetItems",
+        "s3:GetObjects",
+    ],
+)
+def test_a_misspelt_action_is_named_in_an_allow(action):
+    assert "is unknown" in warnings({"Effect": "Allow", "Action": action})[0]
+
+
+def test_an_allow_for_another_service_may_name_its_resources():
+    statement = {"Effect": "Allow", "Resource": f"arn:aws:logs:us-east-1:{OWN}:*"}
+    assert warnings(statement | {"Action": "logs:PutLogEvents"}) == []
+    assert "the service here is dynamodb" in warnings(statement | {"Action": "dynamodb:GetItem"})[0]
