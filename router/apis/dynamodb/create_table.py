@@ -50,6 +50,7 @@ def plan(body: dict[str, Any], context: RequestContext) -> Plan:
 def table_of(body: dict[str, Any], context: RequestContext) -> Table:
     """The table that a request describes; auto-admin gives it its id. Raises ApiError, in DynamoDB's order."""
     name = own_table_name(body["TableName"], context.region, context.account_id)
+    checks.refuse(body, NOT_SUPPORTED)  # first, since such a request may rightly lack keys and capacity
     checks.check_table_class(body.get("TableClass"))
     _check_billing(body)
     defined = _check_keys(body)
@@ -58,7 +59,6 @@ def table_of(body: dict[str, Any], context: RequestContext) -> Table:
     ceilings = _check_ceilings(body)
     key = key_of(body.get("SSESpecification"), context.region, context.account_id)
     policy = check_policy(body["ResourcePolicy"], context) if "ResourcePolicy" in body else ""
-    checks.refuse(body, NOT_SUPPORTED)
     throughput = body.get("ProvisionedThroughput") or {}
     warm = body.get("WarmThroughput") or {}
     schema = body["KeySchema"]

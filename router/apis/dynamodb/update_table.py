@@ -19,7 +19,7 @@ from trizone.api.tables.replicas import check_replica_updates, other_replicas_of
 from trizone.api.tables.stream_definitions import changed_streams
 from trizone.api.tables.table_checks import INVALID
 from trizone.api.tables.table_description import describe
-from trizone.api.tables.update_rules import check_changes, with_class
+from trizone.api.tables.update_rules import changes_in, check_changes, with_class
 from trizone.api.tables.warm_throughput import show_warming, with_requested_units, with_warm_throughput_kept
 from trizone.dynamo.errors import validation
 from trizone.dynamo.scaling import find_target, without_orphaned_targets
@@ -80,6 +80,8 @@ def check_request(body: dict[str, Any]) -> None:
         raise validation(f"{INVALID}ProvisionedThroughput cannot be specified when BillingMode is PAY_PER_REQUEST")
     checks.check_throughput_bounds(throughput)
     checks.refuse(body, NOT_SUPPORTED)
+    if not changes_in(body) and (alone := next((each for each in NOT_SUPPORTED if each in body), None)):
+        raise checks.not_supported(alone)  # beside another change, `false` is harmless
     check_changes(body)
     check_updates(body)
 

@@ -31,6 +31,9 @@ REQUIRED: dict[str, tuple[str, ...]] = {
     "CreateTableInput": ("AttributeDefinitions", "KeySchema"),
 }
 
+# Members that make those of `REQUIRED` optional again. A replica of another account's table takes its source's keys.
+REQUIRED_UNLESS = {"CreateTableInput": "GlobalTableSourceArn"}
+
 # Bounds that the model lacks, by structure and member.
 MEMBER_BOUNDS: dict[tuple[str, str], dict[str, int]] = {
     ("CreateTableInput", "KeySchema"): {"max": 2},

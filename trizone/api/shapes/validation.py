@@ -318,6 +318,7 @@ def _compile_structure(compiler: _Compiler, name: str, entry: dict[str, Any]) ->
     own_text = {"TableName"} if names_table else rules.OWN_TEXT.get(name, frozenset())
     required = [*entry.get("required", ()), *rules.REQUIRED.get(name, ())]
     required = [member for member in required if member not in own_text]
+    waiver = rules.REQUIRED_UNLESS.get(name)
     first = rules.MEMBER_ORDER.get(name, ())
     rest = [member for member in shapes if member not in first]
     order = [(member, shapes[member]) for member in (*first, *rest)]
@@ -340,7 +341,7 @@ def _compile_structure(compiler: _Compiler, name: str, entry: dict[str, Any]) ->
             for member in ignored:
                 del value[member]
         for member in required:
-            if member not in value:
+            if member not in value and waiver not in value:
                 return False
         return holds
 
@@ -351,7 +352,7 @@ def _compile_structure(compiler: _Compiler, name: str, entry: dict[str, Any]) ->
             content = value.get(member)
             if content is not None:
                 shape.gather(content, path_of(path, member), errors)
-            elif member in required:
+            elif member in required and waiver not in value:
                 errors.append(constraint_message(None, path_of(path, member), "Member must not be null"))
 
     def render(value: Any) -> str:

@@ -281,6 +281,10 @@ BAD_TABLES = [
     # What is not built is refused, and not taken in silence.
     ({"GlobalTableSourceArn": ARN + "x"}, f"{INVALID}Trizone does not support GlobalTableSourceArn yet"),
     (
+        {"GlobalTableSourceArn": ARN + "x", "KeySchema": None, "AttributeDefinitions": None, "BillingMode": None},
+        f"{INVALID}Trizone does not support GlobalTableSourceArn yet",
+    ),
+    (
         {"StreamSpecification": {"StreamEnabled": True}},
         f"{INVALID}Table is being created with a stream enabled, UpdateViewType is required",
     ),

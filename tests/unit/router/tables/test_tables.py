@@ -259,6 +259,11 @@ BAD_UPDATES = [
     ),
     (
         on_demand(),
+        {"DisassociationProtectionEnabled": False},
+        f"{INVALID}Trizone does not support DisassociationProtectionEnabled yet",
+    ),
+    (
+        on_demand(),
         {"DisassociationProtectionEnabled": True},
         f"{INVALID}Trizone does not support DisassociationProtectionEnabled yet",
     ),
