@@ -14,7 +14,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections import deque
+from collections import OrderedDict, deque
 from collections.abc import Awaitable, Callable, Iterable
 from contextlib import closing, suppress
 from dataclasses import dataclass
@@ -48,6 +48,8 @@ ACTIVE_MAX: Final = 100
 LEASES_MAX: Final = 100
 ENDED_MAX: Final = 1_000
 """Ended faults are kept so that tests can read their hits."""
+FIRST_ATTEMPTS_MAX: Final = 10_000
+"""The latest calls without numbered attempts whose retries are recognised."""
 RECENT_S: Final = 10.0
 """Two scrapes of Prometheus, which would otherwise miss a short fault."""
 CONNECT_TIMEOUT_S: Final = 2.0
@@ -114,6 +116,7 @@ class FaultController:
         self._ended: dict[int, _FaultEntry] = {}
         self._leases: dict[str, asyncio.TimerHandle] = {}
         self._nodes: dict[str, NodeLocation] = {}  # by address, as the last `AddFault` listed them
+        self._first_attempts: OrderedDict[str, str] = OrderedDict()  # request ids, by the digest of their call
         self._expired_iterators: deque[str] = deque(maxlen=ENDED_MAX)  # digests of streams' shard iterators
         self._transitions: dict[str, _TransitionEntry] = {}  # by request id
         self._state = FaultState()  # as last published
@@ -174,7 +177,9 @@ class FaultController:
         if command.cluster_id != self._cluster_id:
             raise FaultError("This auto-admin belongs to another cluster.")
         match command.action:
-            case messages.CountHit(ids, iterator):
+            case messages.CountHit(ids, iterator, call):
+                if call is not None and self._is_retry(call):
+                    ids = [id_ for id_ in ids if id_ in self._active and self._active[id_].fault.attempts != "first"]
                 entries = self._count_hit(ids)
                 if entries and entries[0].fault.kind == "expired-iterator":
                     self._expired_iterators.append(iterator)  # it stays expired, on every router
@@ -211,6 +216,13 @@ class FaultController:
                     self._expired_iterators.clear()
                 await self._publish()
                 return entries
+
+    def _is_retry(self, call: messages.UnnumberedCall) -> bool:
+        """Return whether another request of this call came first, through any router. Otherwise remember this one."""
+        first = self._first_attempts.setdefault(call.digest, call.request_id)
+        if len(self._first_attempts) > FIRST_ATTEMPTS_MAX:
+            self._first_attempts.popitem(last=False)
+        return first != call.request_id
 
     async def _resolved(self, fault: Fault) -> Fault:
         """Return the fault with the full names of its processes. Raises FaultError if they cannot have it."""

@@ -24,7 +24,11 @@ from msgspec.structs import replace
 
 from trizone.api.arns import Arns
 from trizone.api.http.messages import (
+    ATTEMPT,
     IGNORE_INDEX_BUILDS_HEADER,
+    INVOCATION_ID,
+    PHP_INVOCATION_ID,
+    PHP_RETRIES,
     HttpRequest,
     HttpResponse,
     Respond,
@@ -76,7 +80,7 @@ class FaultInjector(Protocol):
 
     active: bool
 
-    def wrap(self, operation: Operation, target: RequestHandler, is_retry: bool) -> Planner:
+    def wrap(self, operation: Operation, target: RequestHandler, request: HttpRequest) -> Planner:
         """Return a planner that applies the active faults to one request."""
         ...
 
@@ -241,7 +245,7 @@ class Gateway:
         if (self.feed.watched or self.usage.watched) and operation.spec.members is not None:
             handler.context.executor = CallTap(handler.context.executor)  # observes the calls, for the feeds
         if self._faults.active:
-            handler.plan = self._faults.wrap(operation, handler, may_be_retry(received.headers))
+            handler.plan = self._faults.wrap(operation, handler, received)
         else:
             handler.plan = operation.spec.plan
         self.run(handler.make_plan(), handler)
@@ -412,7 +416,7 @@ class Gateway:
     ) -> RequestContext:
         """Build the request's context, with what the SDK's headers say about its attempts at a write."""
         headers = received.headers
-        invocation_id = headers.get(b"amz-sdk-invocation-id", b"").decode("latin-1")
+        invocation_id = (headers.get(INVOCATION_ID) or headers.get(PHP_INVOCATION_ID, b"")).decode("latin-1")
         context = replace(
             self.base_context,
             request_id=received.request_id,
@@ -427,7 +431,7 @@ class Gateway:
             context.ignores_index_builds = True
         # Partitions deduplicate writes by invocation id and body, which separate calls can share. So a first attempt
         # gets a unique tag, by which it is never taken for a retry.
-        if operation.may_write and invocation_id and b"amz-sdk-request" in headers:
+        if operation.may_write and invocation_id and (ATTEMPT in headers or PHP_RETRIES in headers):
             if may_be_retry(headers):
                 context.is_retry = True
             elif context.catalog.topology.enabled(Feature.FIRST_ATTEMPTS):

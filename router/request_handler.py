@@ -19,7 +19,7 @@ from typing import TYPE_CHECKING, Any, Protocol
 from msgspec.structs import replace
 
 from trizone.api.arns import Arns
-from trizone.api.http.messages import NO_REPLY, HttpRequest, HttpResponse, Respond, with_reason
+from trizone.api.http.messages import NO_REPLY, HttpRequest, HttpResponse, Respond, attempt_of, with_reason
 from trizone.api.table_names import table_name
 from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.monitoring import request_feed, usage_feed
@@ -38,7 +38,7 @@ from trizone.router.admin.changes import READ_BYTES_MAX, api_change
 from trizone.router.admin.failed_requests import FailedRequests
 from trizone.router.admin.request_audit import RequestAudit
 from trizone.router.admin.request_history import RequestHistory, attempts_of, timing_of
-from trizone.router.admin.request_records import DESCRIBED_BYTES_MAX, attempt_of, shortened, tables_of
+from trizone.router.admin.request_records import DESCRIBED_BYTES_MAX, shortened, tables_of
 from trizone.router.core.api import ApiProtocol, Operation, Planner
 from trizone.router.core.catalog import is_denial
 from trizone.router.core.context import RequestContext

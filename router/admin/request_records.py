@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import re
-from collections.abc import Mapping
 from contextlib import suppress
 from typing import Any, Final
 
@@ -16,7 +14,6 @@ DESCRIBED_BYTES_MAX: Final = 16 << 10
 
 Parsing costs up to 17 ms a KB, even if the request was refused.
 """
-_ATTEMPT: Final = re.compile(rb"attempt=([0-9]{1,6})")
 
 
 def tables_of(operation: Operation | None, body: dict[str, Any]) -> str:
@@ -30,12 +27,6 @@ def tables_of(operation: Operation | None, body: dict[str, Any]) -> str:
         for ask in operation.permissions(body, Arns("", "")) if operation else ():
             names[ask.table] = None
     return shortened(",".join(filter(None, names)))
-
-
-def attempt_of(headers: Mapping[bytes, bytes]) -> int:
-    """Return the number that an SDK has given this attempt, or 0."""
-    found = _ATTEMPT.search(headers.get(b"amz-sdk-request", b""))
-    return int(found[1]) if found else 0
 
 
 def shortened(text: str) -> str:

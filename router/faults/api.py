@@ -11,12 +11,13 @@ import asyncio
 import re
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from functools import partial
+from hashlib import blake2b
 from typing import Final
 
 import msgspec
 import orjson
 
-from trizone.api.http.messages import HttpRequest
+from trizone.api.http.messages import HttpRequest, invocation_id_of, is_numbered, may_be_retry
 from trizone.cluster.faults.agent import FaultAgent
 from trizone.cluster.faults.messages import (
     AddFault,
@@ -26,6 +27,7 @@ from trizone.cluster.faults.messages import (
     ListFaults,
     NodeLocation,
     RenewLease,
+    UnnumberedCall,
 )
 from trizone.cluster.faults.model import (
     CHECK_PATH,
@@ -40,6 +42,7 @@ from trizone.cluster.faults.model import (
     FaultStatus,
     fault_from,
 )
+from trizone.cluster.features import Feature
 from trizone.cluster.net.transport import Transport
 from trizone.cluster.requests.executor import Executor
 from trizone.cluster.runtime.clock import Clock
@@ -119,16 +122,25 @@ class RouterFaults:
         self._catalog.disabled_keys = {each.table: known.get(each.table, now) for each in state.of_kind("key-disabled")}
         self.events.keep_only(self._catalog.find)
 
-    def wrap(self, operation: Operation, target: FaultTarget, is_retry: bool) -> Planner:
+    def wrap(self, operation: Operation, target: FaultTarget, request: HttpRequest) -> Planner:
         """Return a planner that applies the active faults to one request."""
-        state = self._state
-        if is_retry:
+        state, call = self._state, self._unnumbered_call(request)
+        if call is None and may_be_retry(request.headers):
             faults = {id_: fault for id_, fault in state.faults.items() if fault.attempts != "first"}
             state = msgspec.structs.replace(state, faults=faults)
         if self._transitions.active:
             spec = msgspec.structs.replace(operation.spec, plan=partial(self._transitions.plan, operation))
             operation = msgspec.structs.replace(operation, spec=spec)
-        return FaultyRequest(self._agent, state, self.events, operation, target).plan
+        return FaultyRequest(self._agent, state, self.events, operation, target, call).plan
+
+    def _unnumbered_call(self, request: HttpRequest) -> UnnumberedCall | None:
+        """Name a request that has an SDK's id but no number, so that the controller can tell whether it is a retry."""
+        invocation_id = invocation_id_of(request.headers)
+        if not invocation_id or is_numbered(request.headers):
+            return None
+        if not self._catalog.topology.enabled(Feature.UNNUMBERED_ATTEMPTS):
+            return None
+        return UnnumberedCall(blake2b(invocation_id + request.body, digest_size=12).hexdigest(), request.request_id)
 
     def wrap_internal(self, operation: Operation) -> Planner:
         """Return the planner for a stack's request. Like CloudFormation, it waits out the transition that it begins."""

@@ -18,7 +18,7 @@ from typing import Any, Final, Protocol
 from trizone.api.members import RequestMember
 from trizone.cluster.failures import failure_of
 from trizone.cluster.faults.agent import FaultAgent
-from trizone.cluster.faults.messages import CountHit, FaultState
+from trizone.cluster.faults.messages import CountHit, FaultState, UnnumberedCall
 from trizone.cluster.faults.model import Fault, FaultError
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import (
@@ -63,7 +63,9 @@ class FaultyRequest:
         events: InjectedEvents,
         operation: Operation,
         target: FaultTarget,
+        call: UnnumberedCall | None = None,
     ) -> None:
+        self._call = call
         self._agent = agent
         self._faults = state.faults
         self._expired_iterators = state.iterators
@@ -117,8 +119,9 @@ class FaultyRequest:
         """Have the controller count a hit, and return the oldest matching fault of these kinds with requests left."""
         if kinds not in self._hits:
             ids = [id_ for id_, fault in self._faults.items() if fault.kind in kinds]
+            count = CountHit(ids, self._iterator_hash, self._call)
             try:
-                counted = await self._agent.command(CountHit(ids, self._iterator_hash), COUNT_TIMEOUT_S) if ids else []
+                counted = await self._agent.command(count, COUNT_TIMEOUT_S) if ids else []
             except FaultError:
                 counted = []  # the faults have ended with their controller
             self._hits[kinds] = counted[0].fault if counted else None

@@ -197,6 +197,9 @@ class Feature(IntEnum):
     EXPIRED_RECORDS = 54
     """The entry that trims a stream names its last expired record, which replicas store."""
 
+    UNNUMBERED_ATTEMPTS = 55
+    """The fault controller tells first attempts from retries, for SDKs that do not number them."""
+
 
 SUPPORTED_LEVEL = int(max(Feature))
 """The highest level that this version can read."""

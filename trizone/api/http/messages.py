@@ -6,6 +6,7 @@ It also answers the requests that belong to no API, such as the health check `GE
 from __future__ import annotations
 
 import hashlib
+import re
 from collections.abc import Callable, Mapping
 from typing import TypeAlias
 
@@ -27,6 +28,12 @@ IGNORE_INDEX_BUILDS_HEADER = "x-trizone-ignore-index-builds"
 """Asks a strict router to delete a table that is gaining a global index. `trizone table delete` sends it."""
 OWN_REGION_HEADER = "x-trizone-own-region"
 """Asks a router to serve the request in its own region, for whichever region it is signed."""
+INVOCATION_ID, ATTEMPT = b"amz-sdk-invocation-id", b"amz-sdk-request"
+"""The headers by which SDKs name a call and number its attempts, as in `attempt=1; max=3`."""
+PHP_INVOCATION_ID, PHP_RETRIES = b"aws-sdk-invocation-id", b"aws-sdk-retry"
+"""The same for AWS's SDK for PHP. It sends the number of earlier attempts and its delay, as in `0/0`."""
+_ATTEMPT = re.compile(rb"attempt=([0-9]{1,6})")
+_PHP_RETRIES = re.compile(rb"([0-9]{1,6})/")
 NOT_FOUND_BODY = b"<UnknownOperationException/>\n"
 
 
@@ -56,12 +63,31 @@ class HttpRequest(msgspec.Struct):
             release()
 
 
+def invocation_id_of(headers: Mapping[bytes, bytes]) -> bytes:
+    """Return the id that an SDK sends with all attempts of one call, or b""."""
+    return headers.get(INVOCATION_ID) or headers.get(PHP_INVOCATION_ID, b"")
+
+
+def attempt_of(headers: Mapping[bytes, bytes]) -> int:
+    """Return the number that an SDK has given this attempt, counted from 1, or 0."""
+    if found := _ATTEMPT.search(headers.get(ATTEMPT, b"")):
+        return int(found[1])
+    found = _PHP_RETRIES.match(headers.get(PHP_RETRIES, b""))
+    return int(found[1]) + 1 if found else 0
+
+
 def may_be_retry(headers: Mapping[bytes, bytes]) -> bool:
-    """Return whether an SDK may have sent this request before. SDKs number their attempts in `amz-sdk-request`."""
-    attempt = headers.get(b"amz-sdk-request")
-    if attempt is None:  # an SDK that does not number its attempts may be on any of them
-        return b"amz-sdk-invocation-id" in headers
-    return b"attempt=1" not in attempt.replace(b" ", b"").split(b";")
+    """Return whether an SDK may have sent this request before."""
+    if (attempt := headers.get(ATTEMPT)) is not None:
+        return b"attempt=1" not in attempt.replace(b" ", b"").split(b";")
+    if PHP_RETRIES in headers:
+        return attempt_of(headers) != 1
+    return bool(invocation_id_of(headers))  # an SDK that does not number its attempts may be on any of them
+
+
+def is_numbered(headers: Mapping[bytes, bytes]) -> bool:
+    """Return whether the request's SDK numbers its attempts."""
+    return ATTEMPT in headers or PHP_RETRIES in headers
 
 
 class HttpResponse(msgspec.Struct):

@@ -108,14 +108,23 @@ class ClearFaults(msgspec.Struct, frozen=True, tag=True):
     id: int | None = None
 
 
+class UnnumberedCall(msgspec.Struct, frozen=True):
+    """A request of an SDK that does not number its attempts. All attempts of its call have one `digest`."""
+
+    digest: str
+    request_id: str
+
+
 class CountHit(msgspec.Struct, frozen=True, tag=True):
     """Count a request against the first of these faults that is still active.
 
-    For the fault expired-iterator, `iterator` is the digest of the request's shard iterator.
+    For the fault expired-iterator, `iterator` is the digest of the request's shard iterator. A fault for first attempts
+    spares a `call` that an earlier request has named.
     """
 
     ids: list[int]
     iterator: str = ""
+    call: UnnumberedCall | None = None
 
 
 class BeginTransition(msgspec.Struct, frozen=True, tag=True):

@@ -179,6 +179,10 @@ def test_only_the_unanswered_requests_of_a_client_that_has_gone_are_abandoned(en
         ({b"amz-sdk-invocation-id": b"a", b"amz-sdk-request": b"ttl=20261225T000000Z; attempt=1; max=3"}, False),
         ({b"amz-sdk-invocation-id": b"a", b"amz-sdk-request": b"attempt=10; max=10"}, True),
         ({b"amz-sdk-invocation-id": b"a"}, True),
+        ({b"aws-sdk-invocation-id": b"a", b"aws-sdk-retry": b"0/0"}, False),
+        ({b"aws-sdk-invocation-id": b"a", b"aws-sdk-retry": b"10/250"}, True),
+        ({b"aws-sdk-invocation-id": b"a", b"aws-sdk-retry": b"unknown"}, True),
+        ({b"aws-sdk-invocation-id": b"a"}, True),
     ],
 )
 def test_an_sdks_later_attempts_are_recognised(headers, expected):
