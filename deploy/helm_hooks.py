@@ -1,8 +1,10 @@
 """The Helm chart's hooks, which run as Jobs in Trizone's image.
 
-helm_hooks.py check RELEASE POD...    before an upgrade that keeps these storage nodes: refuse to stop any other member
+helm_hooks.py check NAME POD...       before an upgrade that keeps these storage nodes: refuse to stop any other member
 helm_hooks.py check-volumes POD...    after a reinstallation without these storage nodes: fail if any is a member
-helm_hooks.py restart RELEASE         after an upgrade: replace the outdated pods, one at a time
+helm_hooks.py restart NAME            after an upgrade: replace the outdated pods, one at a time
+
+NAME is the cluster's. With CHART_OWNER, which is RELEASE or RELEASE/ALIAS, `check` also refuses to change that name.
 """
 
 from __future__ import annotations
@@ -57,13 +59,17 @@ class ReleaseApi:
         self.name = name
         self.namespace = (ACCOUNT / "namespace").read_text()
         self._pods_path = f"/api/v1/namespaces/{self.namespace}/pods"
+        self._query = urlencode({"labelSelector": "app.kubernetes.io/name=trizone"})
         self._tls = ssl.create_default_context(cafile=ACCOUNT / "ca.crt")
+
+    def stateful_sets(self) -> Any:
+        """Return the StatefulSets of all clusters in the namespace."""
+        return self._call("GET", f"/apis/apps/v1/namespaces/{self.namespace}/statefulsets?{self._query}")["items"]
 
     def pods(self) -> list[Pod]:
         """Return the pods that the release's StatefulSets want."""
-        query = urlencode({"labelSelector": "app.kubernetes.io/name=trizone"})
-        sets = self._call("GET", f"/apis/apps/v1/namespaces/{self.namespace}/statefulsets?{query}")["items"]
-        pods = self._call("GET", f"{self._pods_path}?{query}")["items"]
+        sets = self.stateful_sets()
+        pods = self._call("GET", f"{self._pods_path}?{self._query}")["items"]
         return wanted_pods(self.name, sets, pods, time.time())
 
     def evict(self, pod: Pod) -> None:
@@ -177,6 +183,24 @@ def _stop(release: ReleaseApi, pod: Pod) -> None:
     release.evict(pod)
 
 
+def check_name(name: str, owner: str, stateful_sets: Sequence[Any]) -> None:
+    """Raise HookError if the owner's cluster runs under another name, so that an empty one would replace it."""
+    owners = {}
+    for each in stateful_sets:
+        if cluster := each["spec"]["selector"].get("matchLabels", {}).get("app.kubernetes.io/instance"):
+            owners[cluster] = each["metadata"].get("annotations", {}).get("trizone/owner")
+    if name in owners:
+        return
+    release = owner.partition("/")[0]
+    for cluster, its_owner in owners.items():
+        # The chart of 0.6.0 noted no owner, and named each cluster after its release.
+        if its_owner == owner or (its_owner is None and cluster == release):
+            raise HookError(
+                f"This would replace the cluster {cluster} by an empty one named {name}. Set fullnameOverride to "
+                f"{cluster}. To add a second cluster, first upgrade the release without it."
+            )
+
+
 def check(release: ReleaseApi, kept: Collection[str]) -> None:
     """Raise HookError if a storage node outside `kept` is still a member of the cluster."""
     leaving = {each.name for each in release.pods() if each.role == "storagenode" and each.name not in kept}
@@ -225,7 +249,9 @@ def main(arguments: Sequence[str]) -> None:
     match arguments:
         case ["check", name, *kept]:
             try:
-                check(ReleaseApi(name), kept)
+                release = ReleaseApi(name)
+                check_name(name, os.environ.get("CHART_OWNER", name), release.stateful_sets())
+                check(release, kept)
             except HookError as error:
                 sys.exit(f"No pod was changed. {error}")
         case ["check-volumes", *unused]:

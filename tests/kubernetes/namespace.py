@@ -1,4 +1,4 @@
-"""Runs kubectl in one namespace of the context that TEST_CONTEXT names. No command falls back on the current one."""
+"""Runs kubectl and Helm in one namespace of the context that TEST_CONTEXT names, and never in the current one."""
 
 import base64
 import json
@@ -33,6 +33,10 @@ def is_ready(pod):
     return conditions.get("Ready") == "True" and "deletionTimestamp" not in pod["metadata"]
 
 
+def uids(objects):
+    return {each["metadata"]["uid"] for each in objects.values()}
+
+
 class KubernetesNamespace:
     """A namespace with one Trizone cluster, whose commands run in `router`."""
 
@@ -55,6 +59,18 @@ class KubernetesNamespace:
 
     def kubectl(self, *words, **options):
         return run([*self.command, *words], **options)
+
+    def helm(self, *words, **options):
+        return run(["helm", "--kube-context", CONTEXT, "--namespace", self.name, *words], **options)
+
+    def add_archive(self):
+        """Add the claim "archive", which all zones can mount."""
+        claim = {
+            "accessModes": ["ReadWriteMany"],
+            "resources": {"requests": {"storage": "4Gi"}},
+            "storageClassName": os.environ.get("TEST_SHARED_CLASS"),
+        }
+        self.add("PersistentVolumeClaim", {"name": "archive"}, spec=claim)
 
     def add(self, kind, metadata, **fields):
         document = {"apiVersion": "v1", "kind": kind, "metadata": metadata, **fields}

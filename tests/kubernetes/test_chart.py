@@ -14,22 +14,21 @@ import pytest
 from tests.kubernetes import client
 from tests.kubernetes.client import give_credentials, start_client, under_load, writer_command
 from tests.kubernetes.namespace import (
-    CONTEXT,
     MARKS,
     TIMEOUT_S,
     KubernetesNamespace,
     contained_only,
     is_ready,
     run,
+    uids,
     wait_for,
 )
-from tests.support.sources import ROOT
+from tests.support.charts import CHART, released_chart
 
 pytestmark = MARKS
 
 NAME = "trizone-test"
 """Of the namespace and of the release."""
-CHART = ROOT / "deploy/helm/trizone"
 ENDPOINT = f"https://{NAME}:8000"
 OF_RELEASE = f"app.kubernetes.io/instance={NAME}"
 STORAGE_NODES = f"{OF_RELEASE},app.kubernetes.io/component=storagenode"
@@ -43,12 +42,12 @@ def namespace():
 
 
 def helm(*words, **options):
-    return run(["helm", "--kube-context", CONTEXT, "--namespace", NAME, *words], **options)
+    return KubernetesNamespace(NAME, f"{NAME}-router-0").helm(*words, **options)
 
 
-def install(*words, **options):
+def install(*words, chart=CHART, **options):
     values = ("--values", os.environ["TEST_VALUES"], "--set=archive.existingClaim=archive")
-    return helm("install", NAME, CHART, *values, "--wait", f"--timeout={TIMEOUT_S}s", *words, **options)
+    return helm("install", NAME, chart, *values, "--wait", f"--timeout={TIMEOUT_S}s", *words, **options)
 
 
 def upgrade(*words, **options):
@@ -64,24 +63,15 @@ def revision():
     return json.loads(helm("history", NAME, "--max=1", "--output=json").stdout)[-1]["revision"]
 
 
-def uids(objects):
-    return {each["metadata"]["uid"] for each in objects.values()}
-
-
 def https_secret(namespace):
     return namespace.secrets()[f"{NAME}-tls-https"]
 
 
-def test_installing():
+def test_installing_the_last_releases_chart(tmp_path):
     namespace = KubernetesNamespace(NAME, f"{NAME}-router-0")
     namespace.create()
-    claim = {
-        "accessModes": ["ReadWriteMany"],
-        "resources": {"requests": {"storage": "4Gi"}},
-        "storageClassName": os.environ.get("TEST_SHARED_CLASS"),
-    }
-    namespace.add("PersistentVolumeClaim", {"name": "archive"}, spec=claim)
-    install()
+    namespace.add_archive()
+    install(chart=released_chart(tmp_path / "chart"))
     namespace.wait_until_healthy()
     start_client(namespace)
     give_credentials(namespace, https_secret(namespace)["ca.crt"])
@@ -89,6 +79,17 @@ def test_installing():
         request = ("--cacert", "/tmp/ca.pem", "-H", "X-Amz-Target: DynamoDB_20120810.ListTables", "-d", "{}", ENDPOINT)
         assert "MissingAuthenticationToken" in namespace.kubectl("exec", client.POD, "--", "curl", *request).stdout
         namespace.in_router("python3", "-c", "import trizone.dynamo._item_scan")
+
+
+def test_todays_chart_takes_over_with_the_old_values_and_keeps_all_objects(namespace):
+    def kept():
+        kinds = ("statefulsets", "services", "pvc", "poddisruptionbudgets", "networkpolicies")
+        return {kind: uids(namespace.objects(kind)) for kind in kinds}, uids(namespace.pods()), namespace.secrets()
+
+    before = kept()
+    with under_load(namespace, ENDPOINT):
+        helm("upgrade", NAME, CHART, "--reuse-values", f"--timeout={TIMEOUT_S}s")
+    assert kept() == before
 
 
 def test_a_support_bundle_has_every_process(namespace):

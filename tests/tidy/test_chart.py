@@ -1,10 +1,7 @@
 """The Helm chart renders valid objects, whose settings and secrets the services accept. tests/kubernetes runs them."""
 
 import base64
-import json
 import re
-import shutil
-import subprocess
 import time
 import tomllib
 
@@ -12,6 +9,7 @@ import kubernetes_validate
 import pytest
 import yaml
 
+from tests.support.charts import CHART, objects_in, of_kind, pod_templates, run_helm
 from tests.support.sources import ROOT
 from trizone.cluster.configuration import read_settings
 from trizone.cluster.security.credentials_file import read_credentials
@@ -20,7 +18,6 @@ from trizone.cluster.security.secrets import read_keyring
 from trizone.cluster.security.tls import TlsCredentials, TlsFiles
 from trizone.cluster.settings import AutoAdminSettings, RouterSettings, StorageNodeSettings
 
-CHART = ROOT / "deploy/helm/trizone"
 KINDS = {
     "autoadmin": AutoAdminSettings,
     "storagenode": StorageNodeSettings,
@@ -38,39 +35,23 @@ EVERYTHING = {
     "envFrom": [{"secretRef": {"name": "kms"}}],
     "volumes": [{"name": "extra", "emptyDir": {}}],
     "volumeMounts": [{"name": "extra", "mountPath": "/extra"}],
+    "commonLabels": {"team": "storage"},
+    "commonAnnotations": {"owner": "storage"},
+    "serviceAccount": {"create": True, "annotations": {"role": "writer"}},
+    "priorityClassName": "databases",
     "archive": {"existingSecret": "s3"},
     "backups": {"schedule": "0 3 * * *"},
     "monitoring": {"enabled": True, "labels": {"release": "prometheus"}},
 }
 
 
-@pytest.fixture(scope="module")
-def helm():
-    """A function that runs Helm on the chart with some values, and without any cluster."""
-    program = shutil.which("helm") or shutil.which("helm", path=ROOT / ".venv/kubernetes-helm/bin")
-    if not program:
-        pytest.skip("helm is not installed (tools/conda-program kubernetes-helm helm)")
-
-    def run(values, command=("template", "db")):
-        words = [program, *command, CHART, "--values=-", "--kubeconfig=/dev/null", "--kube-version=1.30.0"]
-        return subprocess.run(words, input=json.dumps(REQUIRED | values), capture_output=True, text=True, check=False)
-
-    return run
-
-
-def objects_in(done):
-    assert done.returncode == 0, done.stderr
-    return [each for each in yaml.load_all(done.stdout, yaml.CSafeLoader) if each]
-
-
-def of_kind(objects, *kinds):
-    return {each["metadata"]["name"]: each for each in objects if each["kind"] in kinds}
+def helm(values, command=("template", "db")):
+    return run_helm(CHART, REQUIRED | values, *command)
 
 
 def pods_in(objects):
     """Yield the role and the spec of each pod template."""
-    for each in of_kind(objects, "StatefulSet", "Job", "CronJob").values():
-        template = each["spec"].get("jobTemplate", each)["spec"]["template"]
+    for template in pod_templates(objects).values():
         yield template["metadata"]["labels"]["app.kubernetes.io/component"], template["spec"]
 
 
@@ -113,7 +94,7 @@ def settings_of(role, pod, cluster_id="c1"):
 
 
 @pytest.mark.slow
-def test_each_pod_gets_working_secrets_and_no_others(helm, tmp_path):
+def test_each_pod_gets_working_secrets_and_no_others(tmp_path):
     objects = objects_in(helm(EVERYTHING))
     for number, (role, pod) in enumerate(pods_in(objects)):
         root = tmp_path / str(number)
@@ -132,7 +113,7 @@ def test_each_pod_gets_working_secrets_and_no_others(helm, tmp_path):
             assert [file.name for file in (root / "cluster").iterdir()] == ["cluster.toml"]
 
 
-def test_dollar_signs_in_settings_reach_the_process_unchanged(helm):
+def test_dollar_signs_in_settings_reach_the_process_unchanged():
     text = "a$$b$(POD_NAME)$$(POD_NAME)$c$"
     own = {"settings": {"s3_secret_access_key": text, "page_origins": ["https://a$$b", "https://$(POD_NAME)"]}}
     pods = dict(pods_in(objects_in(helm(OWN_SECRETS | {"settings": {"s3_access_key_id": text}, "routers": own}))))
@@ -142,7 +123,7 @@ def test_dollar_signs_in_settings_reach_the_process_unchanged(helm):
 
 
 @pytest.mark.slow
-def test_helm_and_kubernetes_accept_all_objects(helm):
+def test_helm_and_kubernetes_accept_all_objects():
     linted = helm(EVERYTHING, ("lint", "--strict"))
     assert linted.returncode == 0, linted.stdout
     for each in objects_in(helm(EVERYTHING)):
@@ -150,7 +131,7 @@ def test_helm_and_kubernetes_accept_all_objects(helm):
             kubernetes_validate.validate(each, "1.30", strict=True)
 
 
-def test_further_settings_reach_their_processes(helm):
+def test_further_settings_reach_their_processes():
     settings = {role: settings_of(role, pod) for role, pod in pods_in(objects_in(helm(EVERYTHING | OWN_SECRETS)))}
     assert {each.archive_reserve_bytes for each in settings.values()} == {8 << 30}
     assert (settings["autoadmin"].log_level, settings["router"].log_level) == ("debug", "error")
@@ -159,7 +140,7 @@ def test_further_settings_reach_their_processes(helm):
 
 
 @pytest.mark.extended
-def test_with_cert_manager_nothing_is_random_and_each_mounted_certificate_is_requested(helm):
+def test_with_cert_manager_nothing_is_random_and_each_mounted_certificate_is_requested():
     values = OWN_SECRETS | {"tls": {"source": "cert-manager", "issuerRef": {"name": "own"}, "hosts": ["db.example"]}}
     objects = objects_in(helm(values))
     assert objects == objects_in(helm(values))
@@ -169,7 +150,7 @@ def test_with_cert_manager_nothing_is_random_and_each_mounted_certificate_is_req
     assert "db.example" in requested["db-tls-https"]["dnsNames"]
 
 
-def test_each_volume_is_tied_to_a_zone_and_each_member_is_named_by_its_pod(helm):
+def test_each_volume_is_tied_to_a_zone_and_each_member_is_named_by_its_pod():
     zones, addresses = {"autoadmin": [], "storagenode": []}, set()
     objects = objects_in(helm(OWN_SECRETS))
     for name, each in of_kind(objects, "StatefulSet").items():
@@ -184,13 +165,13 @@ def test_each_volume_is_tied_to_a_zone_and_each_member_is_named_by_its_pod(helm)
     assert set(settings_of("router", dict(pods_in(objects))["router"]).auto_admins) == addresses
 
 
-def test_every_job_has_a_deadline(helm):
+def test_every_job_has_a_deadline():
     jobs = of_kind(objects_in(helm(EVERYTHING | OWN_SECRETS)), "Job", "CronJob")
     assert "db-backup" in jobs
     assert all(each["spec"].get("jobTemplate", each)["spec"]["activeDeadlineSeconds"] for each in jobs.values())
 
 
-def test_without_tls_no_pod_needs_a_certificate(helm):
+def test_without_tls_no_pod_needs_a_certificate():
     for role, pod in pods_in(objects_in(helm(OWN_SECRETS | {"tls": {"internal": False, "https": False}}))):
         assert {name for _, name, _ in secret_files(pod)} == {"db-cluster"}
         assert not settings_of(role, pod).tls_certificate
@@ -209,6 +190,12 @@ def test_without_tls_no_pod_needs_a_certificate(helm):
         ({"zones": ["a", "A", "b"]}, "the same name"),
         ({"zones": ["autoadmin-a", "a", "b"]}, "the same name"),
         ({"zones": ["a", "b", "c" * 40]}, "over 52 characters"),
+        ({"fullnameOverride": "1st"}, "must begin with a letter"),
+        ({"nameOverride": "a" * 38}, "at most 40"),
+        ({"podLabels": {"team": "two words"}}, "podLabels"),
+        ({"podSecurityContext": {"runAsUser": "1000"}}, "runAsUser"),
+        ({"serviceAccount": {"name": "db-restart"}}, "is a hook's"),
+        ({"serviceAccount": {"annotations": {"a": "b"}}}, "needs serviceAccount.create"),
         ({"storageNodes": {"perZone": 0}}, "perZone"),
         ({"storageNodes": {"replicas": 2}}, "replicas"),
         ({"settings": {"data": "/tmp"}}, "The chart decides the setting data"),
@@ -221,7 +208,7 @@ def test_without_tls_no_pod_needs_a_certificate(helm):
         ({"routers": {"auth": "$(A)"}}, "auth"),
     ],
 )
-def test_wrong_values_are_refused(helm, values, message):
+def test_wrong_values_are_refused(values, message):
     done = helm(OWN_SECRETS | values)
     assert done.returncode
     assert message in done.stderr

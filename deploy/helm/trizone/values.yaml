@@ -23,8 +23,32 @@ envFrom: []
 # Further volumes for all pods, such as one with an `encryption_key_file`.
 volumes: []
 volumeMounts: []
-# A change restarts all pods, one at a time.
+
+# All names begin with the release's, and in a subchart with RELEASE-ALIAS. These make it RELEASE-nameOverride, or any
+# other. A running cluster cannot change its name.
+nameOverride: ""
+fullnameOverride: ""
+# A parent chart's condition may use `enabled`. It has no default, which would override the parent's tags.
+
+# For all objects and pods. The chart's own keys win. Changing these four restarts all pods, one at a time.
+commonLabels: {}
+commonAnnotations: {}
+# For all pods.
+podLabels: {}
+# For all pods but those of `jobs`.
 podAnnotations: {}
+priorityClassName: ""
+
+# Changes single fields. runAsUser, runAsGroup and fsGroup are 10001, and may be any ids. The value `none` removes a
+# field, as OpenShift needs for those three. So does null, but Helm drops that from a parent chart's values.yaml.
+podSecurityContext: {}
+
+# For all pods but the hooks', which have their own.
+serviceAccount:
+  create: false
+  # Empty: the cluster's name with `create`, and else the namespace's default account.
+  name: ""
+  annotations: {}
 
 storageNodes:
   # Each needs a machine of its own. Decommission nodes before you lower this.
@@ -68,6 +92,7 @@ jobs:
   restartDeadlineSeconds: 7200
   # A scheduled backup that has not finished by then fails, and makes way for the next one.
   backupDeadlineSeconds: 82800
+  podAnnotations: {}
   resources:
     requests: { cpu: 50m, memory: 128Mi }
     limits: { memory: 512Mi }
@@ -80,7 +105,7 @@ service:
   annotations: {}
 
 secrets:
-  # Whether the chart creates the Secret RELEASE-cluster if it is missing.
+  # Whether the chart creates the Secret NAME-cluster if it is missing.
   create: true
   # The `cluster_id` in that Secret. Only `helm template` with cert-manager needs it.
   clusterId: ""

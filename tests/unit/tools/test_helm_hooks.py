@@ -9,7 +9,16 @@ import pytest
 
 with patch("sys.dont_write_bytecode", True):  # other tests read all of deploy/ as text
     from deploy import helm_hooks
-    from deploy.helm_hooks import BROKEN_AFTER_S, HookError, Pod, check, check_volumes, next_to_restart, wanted_pods
+    from deploy.helm_hooks import (
+        BROKEN_AFTER_S,
+        HookError,
+        Pod,
+        check,
+        check_name,
+        check_volumes,
+        next_to_restart,
+        wanted_pods,
+    )
 
 ROLES = {"router": "router", "a": "storagenode", "b": "storagenode", "admin": "autoadmin"}
 CURRENT = {"is_outdated": False}
@@ -115,3 +124,27 @@ def test_a_reinstallation_may_leave_out_only_nodes_that_have_left_the_cluster(mo
     check_volumes(["c"])
     with pytest.raises(HookError, match="nodes b belong to the cluster"):
         check_volumes(["b", "c"])
+
+
+def clusters(**owners):
+    """Return a StatefulSet for each cluster's name. One without an owner is from the chart of 0.6.0."""
+    return [
+        {
+            "metadata": {"annotations": {"trizone/owner": owner}} if owner else {},
+            "spec": {"selector": {"matchLabels": {"app.kubernetes.io/instance": name}}},
+        }
+        for name, owner in owners.items()
+    ]
+
+
+@pytest.mark.parametrize(("owner", "running"), [("shop", "shop"), ("shop/db", "shop/db"), ("shop/db", None)])
+def test_a_running_cluster_keeps_its_name(owner, running):
+    check_name("shop", owner, clusters(shop=running))
+    with pytest.raises(HookError, match="Set fullnameOverride to shop"):
+        check_name("other", owner, clusters(shop=running))
+
+
+def test_a_new_cluster_may_join_those_of_other_aliases_and_releases():
+    check_name("shop-db", "shop/db", clusters(shop="shop/cache", old=None, blog="blog/db"))
+    with pytest.raises(HookError, match="cluster mine by"):
+        check_name("shop-db", "shop/db", clusters(shop="shop/cache", mine="shop/db"))

@@ -15,16 +15,42 @@
 {{- end }}
 
 {{/*
+A pod's security context, without the fields that are "none" or null. It takes only the values.
+The defaults are here, because `--reuse-values` from 0.6.0 would leave out those of values.yaml.
+*/}}
+{{- define "trizone.podSecurity" -}}
+{{- $context := dict
+  "runAsNonRoot" true
+  "runAsUser" 10001
+  "runAsGroup" 10001
+  "fsGroup" 10001
+  "fsGroupChangePolicy" "OnRootMismatch"
+  "seccompProfile" (dict "type" "RuntimeDefault")
+}}
+{{- range $field, $value := .podSecurityContext }}
+  {{- if has $value (list "none" nil) }}
+    {{- $_ := unset $context $field }}
+  {{- else }}
+    {{- $_ := set $context $field $value }}
+  {{- end }}
+{{- end }}
+{{- toYaml $context }}
+{{- end }}
+
+{{/*
 A pod's spec, without its containers. Further keys: archive, whether it uses the archive, and account, the service
 account of a hook. A hook's Secrets are optional, because Argo CD runs it before the first installation too.
 */}}
 {{- define "trizone.pod" -}}
 {{- $values := .root.Values }}
-{{- $release := .root.Release.Name }}
+{{- $cluster := include "trizone.name" .root }}
 {{- $isHook := hasKey . "account" -}}
 automountServiceAccountToken: {{ $isHook }}
-{{- with .account }}
-serviceAccountName: {{ $release }}-{{ . }}
+{{- with ternary (printf "%s-%s" $cluster .account) (include "trizone.account" .root) $isHook }}
+serviceAccountName: {{ quote . }}
+{{- end }}
+{{- with $values.priorityClassName }}
+priorityClassName: {{ quote . }}
 {{- end }}
 enableServiceLinks: false
 {{- with $values.image.pullSecrets }}
@@ -39,18 +65,12 @@ nodeSelector: {{- toYaml . | nindent 2 }}
 {{- with .own.tolerations }}
 tolerations: {{- toYaml . | nindent 2 }}
 {{- end }}
-securityContext:
-  runAsNonRoot: true
-  runAsUser: 10001
-  runAsGroup: 10001
-  fsGroup: 10001
-  fsGroupChangePolicy: OnRootMismatch
-  seccompProfile: { type: RuntimeDefault }
+securityContext: {{- include "trizone.podSecurity" $values | nindent 2 }}
 volumes:
   - { name: scratch, emptyDir: {} }
   - name: cluster
     secret:
-      secretName: {{ $release }}-cluster
+      secretName: {{ $cluster }}-cluster
       optional: {{ $isHook }}
       defaultMode: 0440
       items:
@@ -66,7 +86,7 @@ volumes:
       sources:
         {{- range . }}
         - secret:
-            name: {{ $release }}-tls-{{ . }}
+            name: {{ $cluster }}-tls-{{ . }}
             optional: {{ $isHook }}
             items:
               - { key: tls.crt, path: {{ . }}.pem }

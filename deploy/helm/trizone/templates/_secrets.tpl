@@ -1,5 +1,5 @@
 {{/*
-The metadata of a Secret with random content. Keys: name, and a lower weight if others depend on it.
+The metadata of a Secret with random content. Keys: name, annotations, and a lower weight if others depend on it.
 
 Such a Secret is rendered only if it is missing or due for renewal. It is a hook and so no part of the release, which
 keeps upgrades, rollbacks and `helm uninstall` from changing or deleting it.
@@ -13,22 +13,21 @@ keeps upgrades, rollbacks and `helm uninstall` from changing or deleting it.
     "Use --dry-run=server, or set secrets.create=false and tls.source=cert-manager or existing."
   ) }}
 {{- end }}
-{{- include "trizone.metadata" . }}
-annotations:
-  helm.sh/hook: pre-install,pre-upgrade
-  helm.sh/hook-weight: {{ .weight | default -2 | quote }}
+{{- $hook := dict "helm.sh/hook" "pre-install,pre-upgrade" "helm.sh/hook-weight" (.weight | default -2 | toString) }}
+{{- $annotations := merge $hook (.annotations | default dict) }}
+{{- include "trizone.metadata" (dict "root" .root "name" .name "annotations" $annotations) }}
 {{- end }}
 
 {{/* The files of `trizone cluster init --admin`, and the admin's key as variables. Keys: id, the cluster's. */}}
 {{- define "trizone.clusterSecret" -}}
-{{- $release := .root.Release }}
-{{- range (lookup "v1" "PersistentVolumeClaim" $release.Namespace "").items }}
+{{- $cluster := include "trizone.name" .root }}
+{{- range (lookup "v1" "PersistentVolumeClaim" .root.Release.Namespace "").items }}
   {{- $labels := .metadata.labels | default dict }}
-  {{- $isOurs := eq (get $labels "app.kubernetes.io/instance") $release.Name }}
-  {{- if and $isOurs (hasPrefix (printf "data-%s-" $release.Name) .metadata.name) }}
+  {{- $isOurs := eq (get $labels "app.kubernetes.io/instance") $cluster }}
+  {{- if and $isOurs (hasPrefix (printf "data-%s-" $cluster) .metadata.name) }}
     {{- fail (printf
       "The volume %s belongs to a cluster whose Secret %s-cluster is missing. Restore it, or delete the volumes."
-      .metadata.name $release.Name
+      .metadata.name $cluster
     ) }}
   {{- end }}
 {{- end }}

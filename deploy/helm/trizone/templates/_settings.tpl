@@ -72,6 +72,11 @@ https_key: /certs/https-key.pem
 - name: TRIZONE_{{ upper $name }}
   value: {{ include "trizone.settingText" $value | quote }}
 {{- end }}
+{{- if .account }}
+{{- /* A variable and no argument, so that the image of 0.6.0 can run the hooks too. */}}
+- name: CHART_OWNER
+  value: {{ include "trizone.owner" .root | quote }}
+{{- end }}
 {{- if and (eq .role "router") $values.routers.zonalReads }}
 - name: TRIZONE_ROUTER_ZONE
   valueFrom: { fieldRef: { fieldPath: "metadata.labels['topology.kubernetes.io/zone']" } }

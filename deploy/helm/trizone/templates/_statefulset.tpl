@@ -5,23 +5,20 @@ Kubernetes would update all StatefulSets at once, whatever the disruption budget
 are deleted, which the hook "restart" does one by one. They start in parallel, because none gets ready without peers.
 */}}
 {{- define "trizone.statefulSet" -}}
-{{- $isRouter := eq .role "router" -}}
+{{- $isRouter := eq .role "router" }}
+{{- $owner := dict "trizone/owner" (include "trizone.owner" .root) -}}
 apiVersion: apps/v1
 kind: StatefulSet
-metadata: {{- include "trizone.metadata" . | nindent 2 }}
+metadata: {{- include "trizone.metadata" (merge (dict "annotations" $owner) .) | nindent 2 }}
 spec:
-  serviceName: {{ .root.Release.Name }}-{{ .role }}
+  serviceName: {{ include "trizone.name" .root }}-{{ .role }}
   replicas: {{ int .replicas }}
   podManagementPolicy: Parallel
   updateStrategy: { type: OnDelete }
   selector:
-    matchLabels: {{- include "trizone.labels" . | nindent 6 }}
+    matchLabels: {{- include "trizone.selector" . | nindent 6 }}
   template:
-    metadata:
-      labels: {{- include "trizone.labels" . | nindent 8 }}
-      {{- with .root.Values.podAnnotations }}
-      annotations: {{- toYaml . | nindent 8 }}
-      {{- end }}
+    metadata: {{- include "trizone.podMetadata" . | nindent 6 }}
     spec:
       {{- include "trizone.pod" . | nindent 6 }}
       {{- include "trizone.placement" . | nindent 6 }}
@@ -71,7 +68,7 @@ spec:
 
 {{/* Storage nodes and auto-admins stay in their zone. No two nodes share a machine. Routers only prefer to spread. */}}
 {{- define "trizone.placement" -}}
-{{- $peers := include "trizone.labels" (omit . "zone") -}}
+{{- $peers := include "trizone.selector" (omit . "zone") -}}
 affinity:
   nodeAffinity:
     requiredDuringSchedulingIgnoredDuringExecution:

@@ -8,14 +8,14 @@ spec:
   timeZone: {{ quote .Values.backups.timeZone }}
   concurrencyPolicy: Forbid
   jobTemplate:
+    metadata: {{- include "trizone.labelsAndAnnotations" $job | nindent 6 }}
     spec:
       # A retry replaces the partial backup of the attempt before it, so retries push no older backups out.
       backoffLimit: 3
       # A pod that never starts does not count as a failure, and would keep all later runs from starting.
       activeDeadlineSeconds: {{ int .Values.jobs.backupDeadlineSeconds }}
       template:
-        metadata:
-          labels: {{- include "trizone.labels" $job | nindent 12 }}
+        metadata: {{- include "trizone.podMetadata" $job | nindent 10 }}
         spec:
           restartPolicy: Never
           {{- include "trizone.pod" $job | nindent 10 }}

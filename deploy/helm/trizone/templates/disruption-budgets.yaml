@@ -7,5 +7,5 @@ metadata: {{- include "trizone.metadata" (dict "root" $ "role" . "name" .) | nin
 spec:
   maxUnavailable: 1
   selector:
-    matchLabels: {{- include "trizone.labels" (dict "root" $ "role" .) | nindent 6 }}
+    matchLabels: {{- include "trizone.selector" (dict "root" $ "role" .) | nindent 6 }}
 {{- end }}

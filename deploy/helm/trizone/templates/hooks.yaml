@@ -1,23 +1,23 @@
-{{- $release := .Release.Name }}
+{{- $cluster := include "trizone.name" . }}
 {{- $nodes := list }}
 {{- range $zone := .Values.zones }}
   {{- range until (int $.Values.storageNodes.perZone) }}
-    {{- $nodes = append $nodes (printf "%s-%s-%d" $release (include "trizone.zoneName" $zone) .) }}
+    {{- $nodes = append $nodes (printf "%s-%s-%d" $cluster (include "trizone.zoneName" $zone) .) }}
   {{- end }}
 {{- end }}
 {{- $pods := $nodes }}
 {{- range .Values.zones }}
-  {{- $pods = append $pods (printf "%s-autoadmin-%s-0" $release (include "trizone.zoneName" .)) }}
+  {{- $pods = append $pods (printf "%s-autoadmin-%s-0" $cluster (include "trizone.zoneName" .)) }}
 {{- end }}
 {{- range until (int .Values.routers.replicas) }}
-  {{- $pods = append $pods (printf "%s-router-%d" $release .) }}
+  {{- $pods = append $pods (printf "%s-router-%d" $cluster .) }}
 {{- end }}
 
 {{- include "trizone.hook" (dict
   "root" .
   "name" "check-scale-down"
   "events" "pre-upgrade,pre-rollback"
-  "arguments" (concat (list "check" $release) $nodes)
+  "arguments" (concat (list "check" $cluster) $nodes)
   "deadline" 600
 ) }}
 ---
@@ -25,7 +25,7 @@
   "root" .
   "name" "restart"
   "events" "post-upgrade,post-rollback"
-  "arguments" (list "restart" $release)
+  "arguments" (list "restart" $cluster)
   "deadline" .Values.jobs.restartDeadlineSeconds
   "restarts" $pods
 ) }}
@@ -34,7 +34,7 @@
 {{- $unused := list }}
 {{- range (lookup "v1" "PersistentVolumeClaim" .Release.Namespace "").items }}
   {{- $labels := .metadata.labels | default dict }}
-  {{- $isOurs := eq (get $labels "app.kubernetes.io/instance") $release }}
+  {{- $isOurs := eq (get $labels "app.kubernetes.io/instance") $cluster }}
   {{- $pod := trimPrefix "data-" .metadata.name }}
   {{- if and $isOurs (eq (get $labels "app.kubernetes.io/component") "storagenode") (not (has $pod $nodes)) }}
     {{- $unused = append $unused $pod }}

@@ -1,19 +1,18 @@
 {{- if .Values.monitoring.enabled }}
-{{- $metadata := include "trizone.metadata" (dict "root" .) | fromYaml }}
-{{- $_ := merge $metadata.labels .Values.monitoring.labels }}
+{{- $metadata := include "trizone.metadata" (dict "root" . "labels" .Values.monitoring.labels) }}
 apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor
-metadata: {{- toYaml $metadata | nindent 2 }}
+metadata: {{- $metadata | nindent 2 }}
 spec:
   # The jobs are router, storagenode and autoadmin, as the rules and dashboards call them.
   jobLabel: app.kubernetes.io/component
   selector:
-    matchLabels: {{- include "trizone.labels" (dict "root" .) | nindent 6 }}
+    matchLabels: {{- include "trizone.selector" (dict "root" .) | nindent 6 }}
   podMetricsEndpoints:
     - { port: metrics, interval: 5s }
 ---
 apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
-metadata: {{- toYaml $metadata | nindent 2 }}
+metadata: {{- $metadata | nindent 2 }}
 spec: {{- .Files.Get "files/rules.yaml" | nindent 2 }}
 {{- end }}

@@ -1,6 +1,6 @@
 {{- /* The cluster's identity and its certificates share a file, because they need the same new id. */}}
 {{- $id := .Values.secrets.clusterId }}
-{{- $secret := lookup "v1" "Secret" .Release.Namespace (printf "%s-cluster" .Release.Name) }}
+{{- $secret := lookup "v1" "Secret" .Release.Namespace (printf "%s-cluster" (include "trizone.name" .)) }}
 {{- if $secret }}
   {{- range $setting, $wanted := dict "cluster_id" $id "region" .Values.region }}
     {{- $stored := include "trizone.storedSetting" (dict "secret" $secret "setting" $setting) }}

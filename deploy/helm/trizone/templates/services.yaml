@@ -1,13 +1,10 @@
+{{- $service := dict "root" . "role" "router" "annotations" .Values.service.annotations -}}
 apiVersion: v1
 kind: Service
-metadata:
-  {{- include "trizone.metadata" (dict "root" . "role" "router") | nindent 2 }}
-  {{- with .Values.service.annotations }}
-  annotations: {{- toYaml . | nindent 4 }}
-  {{- end }}
+metadata: {{- include "trizone.metadata" $service | nindent 2 }}
 spec:
   type: {{ .Values.service.type }}
-  selector: {{- include "trizone.labels" (dict "root" . "role" "router") | nindent 4 }}
+  selector: {{- include "trizone.selector" (dict "root" . "role" "router") | nindent 4 }}
   ports:
     - { name: dynamodb, port: {{ int .Values.service.port }}, targetPort: dynamodb }
 
@@ -20,7 +17,7 @@ spec:
   clusterIP: None
   # Pods must find each other before any of them is ready.
   publishNotReadyAddresses: true
-  selector: {{- include "trizone.labels" (dict "root" $ "role" $role) | nindent 4 }}
+  selector: {{- include "trizone.selector" (dict "root" $ "role" $role) | nindent 4 }}
   ports:
     - { port: {{ $port }} }
 {{- end }}
