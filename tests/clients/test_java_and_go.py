@@ -139,3 +139,10 @@ def test_the_tests_pass_and_the_check_finds_their_bug(project, line, test, tmp_p
     (finding,) = json.loads((tmp_path / "report.json").read_text())["findings"]
     assert (code, finding["kind"], finding["confirmed"]) == (1, "lost-reply", True)
     assert test in finding["test"]
+
+
+@pytest.mark.parametrize(("project", "package"), [(java_project, "default-jdk-headless"), (go_module, "conda-forge")])
+def test_without_java_or_go_their_tests_are_skipped_with_the_remedy(project, package, monkeypatch, tmp_path):
+    monkeypatch.setenv("PATH", str(tmp_path))
+    with pytest.raises(pytest.skip.Exception, match=package):
+        project()
