@@ -96,6 +96,9 @@ def _at_sequence(sequence: str, reply: storage_pb2.StreamReply, *, after: bool) 
     # So does a number from before a forced recovery that has renumbered the whole shard.
     if place == shard_start(reply.first) or (place and place.position // STREAM_JUMP < reply.first // STREAM_JUMP):
         place, after = RecordPosition(reply.first + 1), False
+    elif place == (reply.expired_position, reply.expired_number):
+        # Whoever knows a record's number has read it, and version 1 of the KCL resumes "at" its checkpoint.
+        after = True
     if place is None or not reply.first < place.position <= max(reply.end or reply.applied + 1, reply.first + 1):
         raise validation(f"Invalid SequenceNumber: {sequence} is not in the range of the shard")
     if after:

@@ -158,8 +158,25 @@ def test_only_a_reader_that_has_lost_a_record_is_refused(is_disabled):
         for (count, restarts), reader in readers.items():
             expected = stream.records[shard][4:] if count == 4 else TRIMMED
             assert await reader.read(10, restarts=restarts) == expected, (count, restarts)
-        expired = await stream.iterator(shard, "AT_SEQUENCE_NUMBER", SequenceNumber=stream.records[shard][3])
-        assert expired.error == TRIMMED
+
+    run_stream(story)
+
+
+@pytest.mark.parametrize("more", [0, 3])
+def test_a_reader_that_resumes_at_its_checkpoint_is_refused_only_if_it_has_lost_a_record(more):
+    async def story(stream):
+        reader = await reader_of(stream)
+        if more:
+            await stream.write(more)  # one entry
+        await stream.write_unchanged(4)
+        await stream.let_expire()
+        await stream.write(1)
+        *earlier, last_expired, fresh = stream.records[reader.shard]
+        for number in (reader.checkpoint, *earlier):
+            assert (await stream.iterator(reader.shard, "AT_SEQUENCE_NUMBER", SequenceNumber=number)).error == TRIMMED
+        start = await stream.iterator(reader.shard, "AT_SEQUENCE_NUMBER", SequenceNumber=last_expired)
+        assert not start.error
+        assert numbers_in(await stream.call("GetRecords", **start.body)) == [fresh]
 
     run_stream(story)
 
