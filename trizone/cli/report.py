@@ -6,7 +6,7 @@ A *sealed* partition has split, and its children have taken over its keys.
 from __future__ import annotations
 
 from collections import Counter, defaultdict
-from collections.abc import Container, Iterator, Sequence
+from collections.abc import Container, Iterable, Iterator, Sequence
 
 import msgspec
 
@@ -33,7 +33,7 @@ from trizone.toolkit.client.status_model import (
     health_of,
 )
 from trizone.toolkit.client.work_status import WORK_NAMED, describe_work
-from trizone.toolkit.terminal.text import GREEN, RED, YELLOW, Styled, counted, print_table, printable
+from trizone.toolkit.terminal.text import GREEN, RED, YELLOW, Styled, counted, print_table, print_wrapped, printable
 
 COLOURS = {
     **dict.fromkeys(("ok", "up", "live", "leader", "follower"), GREEN),
@@ -90,7 +90,8 @@ def show(status: Status, *, as_json: bool, details: bool = False, names_options:
         return
     fork = f", fork {printable(status.fork)}" if status.fork else ""
     print(f"region {status.region}{fork}" + (f", endpoint {status.endpoint}" if status.endpoint else ""), end="\n\n")
-    print_table(("process", "role", "state", "zone", "pid", "address", "metrics"), _processes(status))
+    columns: Sequence[str] = ("process", "role", "state", "zone", "pid", "address", "metrics")
+    print_table(columns, _processes(status), optional=("metrics", "role"))
     print()
     if details:
         members = ((m.name, _state(m.role), m.epoch, m.position, m.applied) for m in status.auto_admins)
@@ -115,17 +116,26 @@ def show(status: Status, *, as_json: bool, details: bool = False, names_options:
     findings, sections = list(abridged(findings_of(status))), _sections(status)
     for finding in findings:
         if not _is_in_section(finding, sections):
-            print("\n" + "\n  ".join(map(printable, finding.lines)))
+            _print_paragraph(finding.lines[:1], finding.lines[1:])
     if status.moves:
         lines = describe_moves(status.moves, len(status.moves) if details else MOVES_NAMED)
-        print("", *map(printable, lines), sep="\n")
+        _print_paragraph(lines)
     if status.work:
         lines = describe_work(status.work, len(status.work) if details else WORK_NAMED)
-        print("\nrunning:", *(f"  {printable(line)}" for line in lines), sep="\n")
+        _print_paragraph(["running:"], lines)
     for subject, (heading, is_always_shown) in sections.items():
-        own = [f"  {each.line}" for each in findings if each.subject == subject and _is_in_section(each, sections)]
+        own = [each.line for each in findings if each.subject == subject and _is_in_section(each, sections)]
         if own or is_always_shown:
-            print("", *map(printable, (*heading, *own)), sep="\n")
+            _print_paragraph(heading, own)
+
+
+def _print_paragraph(lines: Iterable[str], indented: Iterable[str] = ()) -> None:
+    """Print an empty line, and then these lines."""
+    print()
+    for line in lines:
+        print_wrapped(line)
+    for line in indented:
+        print_wrapped(line, "  ")
 
 
 def _with_disk_use(status: Status) -> list[dict[str, object]]:

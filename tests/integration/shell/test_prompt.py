@@ -98,7 +98,7 @@ def started_demo(terminal):
 
 def test_the_demos_own_hints_lead_through_a_failover(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
-    with in_terminal(trizone_command("demo"), {"HOME": str(tmp_path)}) as terminal:
+    with in_terminal(trizone_command("demo"), {"HOME": str(tmp_path)}, columns=80) as terminal:
         greeting, folder, pids = started_demo(terminal)
         assert_shown(blocks(page("docs/using/sql.md", "Try it"), "text")[0], greeting, ANY_ZONE)
         query, locate, kill, again, status = re.findall(r"^   (\S.*)", greeting, re.MULTILINE)
@@ -110,7 +110,9 @@ def test_the_demos_own_hints_lead_through_a_failover(tmp_path, monkeypatch):
         answer(terminal, kill)
         assert sum(map(is_alive, pids)) == len(pids) - 1
         assert "Customer 1" in answer(terminal, again)
-        assert f"missing on {node}" in answer(terminal, status)
+        shown = answer(terminal, status)
+        assert f"missing on {node}" in shown
+        assert max(map(len, shown.splitlines())) <= 80
         answer(terminal, "\\restart")
         eventually(lambda: "no answer" not in answer(terminal, locate))
         terminal.type("\\quit\r")

@@ -1,8 +1,9 @@
-"""Text for people: aligned tables that never cut or wrap a cell, and commands that can be pasted into a shell."""
+"""Text for people: aligned tables that never cut a cell, and commands that can be pasted into a shell."""
 
 from __future__ import annotations
 
 import os
+import re
 import shlex
 import shutil
 import sys
@@ -19,6 +20,11 @@ BOLD = "1"
 RED = "31"
 GREEN = "32"
 YELLOW = "33"
+WRAPPED_WIDTH_MIN = 20
+"""With less room than this, a text is left for the terminal to break."""
+_GAP = "  "
+_COMMAND_OR_WORD = re.compile(r" *(?:\S*(?:trizone|systemctl|kubectl|docker) |\\).*?(?:[.,;] +|$)| *\S+ *")
+"""A command reaches to the end of its clause."""
 
 
 class Styled(NamedTuple):
@@ -28,10 +34,13 @@ class Styled(NamedTuple):
     style: str
 
 
-def print_table(columns: Sequence[str], rows: Iterable[Sequence[object]], *, if_empty: str = "") -> None:
+def print_table(
+    columns: Sequence[str], rows: Iterable[Sequence[object]], *, if_empty: str = "", optional: Sequence[str] = ()
+) -> None:
     """Print one line for the column names and one for each row. An empty cell is a dash.
 
-    Without rows, the text `if_empty` takes the table's place, if there is one.
+    Without rows, the text `if_empty` takes the table's place, if there is one. A terminal that is too narrow goes
+    without the columns in `optional`, the first of them first, and then gets the last column on several lines.
     """
     lines = [[Styled(column, BOLD) for column in columns]]
     for row in rows:
@@ -39,14 +48,46 @@ def print_table(columns: Sequence[str], rows: Iterable[Sequence[object]], *, if_
     if if_empty and len(lines) == 1:
         print(if_empty)
         return
-    widths = [max(len(cell.text) for cell in column) for column in zip(*lines, strict=True)]
+    widths = dict(enumerate(max(len(cell.text) for cell in column) for column in zip(*lines, strict=True)))
+    room = _terminal_width()
+    for name in optional:
+        if sum(widths.values()) + len(_GAP) * (len(widths) - 1) > room:
+            del widths[columns.index(name)]
+    *others, last = widths
+    indent = sum(widths[index] + len(_GAP) for index in others)
     coloured = has_colours()
     for line in lines:
-        cells = []
-        for (text, style), width in zip(line, widths, strict=True):
-            shown = f"\x1b[{style}m{text}\x1b[0m" if style and coloured else text
-            cells.append(shown + " " * (width - len(text)))
-        print("  ".join(cells).rstrip())
+        start = "".join(_padded(line[index], widths[index], coloured) + _GAP for index in others)
+        for part in _wrapped(line[last].text, room - indent):
+            print((start + _padded(line[last]._replace(text=part), 0, coloured)).rstrip())
+            start = " " * indent
+
+
+def print_wrapped(text: str, indent: str = "") -> None:
+    """Print an indented line of prose. A terminal gets it broken between words, but never within a command."""
+    for part in _wrapped(printable(text), _terminal_width() - len(indent)):
+        print(indent + part)
+
+
+def _terminal_width() -> int:
+    """Return how long a line of standard output may be. A pipe or a file has no limit."""
+    return shutil.get_terminal_size().columns if sys.stdout.isatty() else sys.maxsize
+
+
+def _wrapped(text: str, width: int) -> list[str]:
+    if len(text) <= width or width < WRAPPED_WIDTH_MIN:
+        return [text]
+    lines = [""]
+    for word in _COMMAND_OR_WORD.findall(text):
+        if lines[-1] and len(lines[-1] + word.rstrip()) > width:
+            lines.append("")
+        lines[-1] += word
+    return [line.rstrip() for line in lines]
+
+
+def _padded(cell: Styled, width: int, coloured: bool) -> str:
+    shown = f"\x1b[{cell.style}m{cell.text}\x1b[0m" if cell.style and coloured else cell.text
+    return shown + " " * (width - len(cell.text))
 
 
 def has_colours() -> bool:
