@@ -122,7 +122,7 @@ def test_a_script_in_another_encoding_stores_no_wrong_text(cluster):
         ("SELECT * FROM orders.by_kind WHERE PK = 'p'", "by a scan of index by_kind."),
         ("SELECT * FROM orders.own_kind WHERE PK = 'p'", "1 read unit, by key of index own_kind."),
         ("\\reads eventual\nSELECT * FROM orders WHERE PK = 'p'", "0.5 read units, by key."),
-        ('SELECT * FROM orders WHERE PK = "p"', "a string has single ones."),
+        ('SELECT * FROM orders WHERE PK = "p"', "by a scan of table orders."),
         ("UPDATE orders SET n = 1 WHERE PK = 'p' AND SK = 'a'", "3 write units."),
     ],
 )

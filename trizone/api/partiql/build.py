@@ -257,7 +257,7 @@ class _Builder(Transformer_NonRecursive[Token, Any]):
         return Sum(cast(Any, str(sign)), term, term, sign, unary=True)
 
     def string(self, parts: _Children) -> Term:
-        return Scalar("S", _unquoted(parts[0]), parts[0])
+        return Scalar("S", unquoted(parts[0]), parts[0])
 
     def number(self, parts: _Children) -> Term:
         return Scalar("N", str(parts[0]), parts[0])
@@ -289,7 +289,7 @@ class _Builder(Transformer_NonRecursive[Token, Any]):
         return Tuple(tuple([pair for pair in pairs if pair is not None]), token)
 
     def pair(self, parts: _Children) -> tuple[str, Term]:
-        return _unquoted(parts[0]), parts[1]
+        return unquoted(parts[0]), parts[1]
 
     def call(self, parts: _Children) -> Term:
         token, *arguments = parts
@@ -300,7 +300,7 @@ class _Builder(Transformer_NonRecursive[Token, Any]):
 
     def path(self, parts: _Children) -> Attribute:
         steps = [part for part in parts if not isinstance(part, Token) or part.type != "OPEN_LIST"]
-        path = tree.Path(tuple([_unquoted(step) if isinstance(step, Token) else step for step in steps]))
+        path = tree.Path(tuple([unquoted(step) if isinstance(step, Token) else step for step in steps]))
         if "" in path.steps:  # record DynamoDB's error, which is raised only under the setting `strict`
             self._slots.refusals.setdefault(StrictRule.EMPTY_NAME, _EMPTY_NAME)
         return Attribute(path, parts[0])
@@ -317,7 +317,7 @@ class _Builder(Transformer_NonRecursive[Token, Any]):
         return int(text)
 
     def key(self, parts: _Children) -> str:
-        return _unquoted(parts[0])
+        return unquoted(parts[0])
 
     def no_step(self, parts: _Children) -> str:
         raise validation(f"Unexpected path component at {token_position(parts[0])}")
@@ -336,7 +336,7 @@ def _collection(kind: Any, parts: _Children) -> Term:
     return Collection(kind, members, opening[0] if opening else members[0].token)
 
 
-def _unquoted(token: Token) -> str:
+def unquoted(token: Token) -> str:
     """Return the text of a string or name without its quotes. A doubled quote inside stands for one."""
     quote = token[0]
     if quote in "'\"":
@@ -354,7 +354,7 @@ def _column(path: tree.Path) -> str:
 
 def _source(names: Sequence[Token], write: bool = False) -> statements.TableReference:
     """Validate and return the table and optional index that a statement names."""
-    parts = [_unquoted(name) for name in names]
+    parts = [unquoted(name) for name in names]
     if len(parts) > 2:
         raise validation("A path may contain at most 2 components in the FROM clause")
     if not all(parts):

@@ -30,10 +30,10 @@ def _run(shell: Shell, pieces: Iterable[str], *, names_lines: bool) -> None:
     if shell.has_quit:
         return
     for entry in entries(pieces):
+        place = f"Line {entry.line}: " if names_lines else ""
         try:
-            shell.run(entry.text)
+            shell.run(entry.text, place)
         except (CommandError, ClientError) as error:
-            place = f"Line {entry.line}: " if names_lines else ""
             raise CommandError(f"{place}{error}", code=1) from None
         if shell.has_quit:
             return

@@ -8,7 +8,8 @@ FORMATS: Final = ("table", "json", "typed-json", "csv")
 
 
 class ShellOptions(NamedTuple):
-    """How results are written, and whether reads are strongly consistent where DynamoDB allows it."""
+    """How results are written, whether reads are strongly consistent, and whether a warning stops a statement."""
 
     format: str
     is_consistent: bool
+    fails_on_warning: bool = False

@@ -2,7 +2,10 @@
 
 from __future__ import annotations
 
+import math
+import time
 from collections.abc import Iterable
+from collections.abc import Set as AbstractSet
 from contextlib import suppress
 from typing import Any, Final
 
@@ -12,9 +15,10 @@ from trizone.dynamo.values import Item
 from trizone.toolkit.client.dynamo_client import DynamoClient
 
 SAMPLE_ITEMS: Final = 50
-"""How many items are read to learn a table's attributes. The completion does that once for each table."""
+"""How many items are read to learn a table's attributes."""
 ATTRIBUTES_MAX: Final = 1_000
 """How many names are kept for each table."""
+KEYS_KEPT_S: Final = 1.0
 
 
 def spec_of(description: dict[str, Any]) -> TableSpec:
@@ -29,6 +33,7 @@ class Names:
         self._client = client
         self._attributes: dict[str, set[str]] = {}
         self._sampled: set[str] = set()
+        self._keys: dict[str, tuple[float, list[str]]] = {}  # with the time at which they were asked for
 
     def tables(self) -> list[str]:
         """List the tables."""
@@ -46,10 +51,34 @@ class Names:
         if (spec := self.spec(table)) is None:
             return []
         if table not in self._sampled:
-            self._sampled.add(table)
-            with suppress(ApiError):
-                self.learn(table, self._client.call("Scan", TableName=table, Limit=SAMPLE_ITEMS)["Items"])
-        return list(dict.fromkeys([*spec.key(), *spec.attribute_types, *sorted(self._attributes.get(table, ()))]))
+            self.learn_sample(table)
+        return list(dict.fromkeys([*spec.key(), *spec.attribute_types, *sorted(self.learned(table))]))
+
+    def recent_keys(self, table: str) -> list[str]:
+        """List the key attributes of a table and its indexes, without asking again for each statement of a script."""
+        asked_at, keys = self._keys.get(table, (-math.inf, []))
+        if time.monotonic() - asked_at > KEYS_KEPT_S:
+            spec = self.spec(table)
+            keys = list(spec.attribute_types) if spec else []
+            self._keys[table] = (time.monotonic(), keys)
+        return keys
+
+    def learned(self, table: str) -> AbstractSet[str]:
+        """Return the attributes of the items that were read so far."""
+        return self._attributes.get(table, frozenset())
+
+    def learn_sample(self, table: str) -> None:
+        """Read a few items, and remember their attributes."""
+        self._sampled.add(table)
+        with suppress(ApiError):
+            page = self._client.call("Scan", TableName=table, Limit=SAMPLE_ITEMS, ConsistentRead=True)
+            self.learn(table, page["Items"])
+
+    def learn_item(self, table: str, key: Item) -> None:
+        """Read one item, and remember its attributes."""
+        with suppress(ApiError):
+            found = self._client.call("GetItem", TableName=table, Key=key, ConsistentRead=True)
+            self.learn(table, [found.get("Item", {})])
 
     def learn(self, table: str, items: Iterable[Item]) -> None:
         """Remember the attributes of these items."""

@@ -22,10 +22,13 @@ from trizone.toolkit.client.cluster_client import ClusterClient
 from trizone.toolkit.client.destination import server_kind
 from trizone.toolkit.client.router_client import RouterClient
 from trizone.toolkit.client.target import Endpoint
-from trizone.toolkit.terminal.text import printable
+from trizone.toolkit.terminal.progress import warn
+from trizone.toolkit.terminal.text import confirm_loss, print_wrapped, printable
 
 IDLE_S = 1.0
 """After a longer pause the connection is renewed. A server may have closed it, and a write is not sent twice."""
+WARNINGS_MAX = 5
+"""How many likely mistakes are named for one statement."""
 _OTHER_DIALECTS = {r"show\s+tables\s*": "\\tables", r"desc(?:ribe)?\s+(?:table\s+)?(?=\S)": "\\describe "}
 """How statements of other databases begin, and the commands that they stand for here."""
 
@@ -91,8 +94,11 @@ class Shell:
         """Run nothing further."""
         self.has_quit = True
 
-    def run(self, text: str) -> None:
-        """Run a statement or a command, and write its result. Raises CommandError and ClientError."""
+    def run(self, text: str, place: str = "") -> None:
+        """Run a statement or a command, and write its result. Raises CommandError and ClientError.
+
+        Warnings begin with `place`.
+        """
         for beginning, command in _OTHER_DIALECTS.items():
             if found := re.match(beginning, text, re.IGNORECASE):
                 text = command + text[found.end() :]
@@ -100,7 +106,7 @@ class Shell:
             if text.startswith("\\"):
                 self._run_command(text[1:])
             else:
-                self._run_statement(text)
+                self._run_statement(text, place)
             sys.stdout.flush()
         except ApiError as error:
             raise CommandError(described(error), code=1) from None
@@ -128,7 +134,10 @@ class Shell:
         """Tell a person something, without mixing it into JSON or CSV."""
         if self.has_reader:
             sys.stdout.flush()
-            print(printable(text), file=sys.stdout if self.options.format == "table" else sys.stderr)
+            if self.options.format == "table":
+                print_wrapped(text)
+            else:
+                print(printable(text), file=sys.stderr)
 
     def reconnect_after_pause(self) -> None:
         """Renew the connection if it has been idle. Raises CommandError unless the same cluster answers."""
@@ -145,9 +154,10 @@ class Shell:
                 raise CommandError(f"Another server has taken over {self.endpoint}; start the shell again for it.", 1)
         self._last_start = time.monotonic()
 
-    def _run_statement(self, text: str) -> None:
+    def _run_statement(self, text: str, place: str) -> None:
         self.reconnect_after_pause()
         execution = Execution(text, self.client, self.names, is_consistent=self.options.is_consistent)
+        self._warn_of_mistakes(execution, place)
         try:
             self.show(execution.items(), execution.first_columns() if self.options.format == "table" else ())
         except ApiError as error:
@@ -158,6 +168,17 @@ class Shell:
             raise
         if self.has_reader:
             self.remark(execution.summary())
+
+    def _warn_of_mistakes(self, execution: Execution, place: str) -> None:
+        """Print a statement's likely mistakes. Raises CommandError if the statement is therefore not to be run."""
+        warnings = execution.warnings()
+        for warning in warnings[:WARNINGS_MAX]:
+            warn(f"{place}Warning: {warning}")
+        if warnings and self.options.fails_on_warning:
+            raise CommandError("The statement was not run, because of --fail-on-warning.", code=1)
+        if warnings and self.is_interactive and execution.is_write:
+            confirm_loss("This write may not do what you mean.", "Nothing was changed.")
+            self.reconnect_after_pause()
 
     def _run_command(self, text: str) -> None:
         try:

@@ -7,14 +7,15 @@ import threading
 import time
 from collections.abc import Iterator
 from contextlib import suppress
-from functools import cached_property
+from functools import cached_property, partial
 from typing import Any, Final
 
 from trizone.api.partiql.parse import Parsed, parse
-from trizone.api.partiql.planning import plan_select
-from trizone.api.partiql.statements import Select, TableReference, source_of
+from trizone.api.partiql.planning import item_key, plan_select
+from trizone.api.partiql.statements import Delete, Select, TableReference, Update, source_of
+from trizone.cli.shell.mistakes import StatementNames
 from trizone.cli.shell.schema import SAMPLE_ITEMS, Names
-from trizone.cli.shell.syntax_advice import empty_result_advice, syntax_advice
+from trizone.cli.shell.syntax_advice import syntax_advice
 from trizone.cluster.runtime.text_files import closest, suggestion
 from trizone.dynamo.definition.spec import TableSpec
 from trizone.dynamo.errors import ApiError
@@ -44,12 +45,26 @@ class Execution:
         self._source = source_of(self._parsed.statement) if self._parsed else TableReference("")
         self._select = self._parsed.statement if self._parsed and isinstance(self._parsed.statement, Select) else None
         self.is_read = self._select is not None
+        self.is_write = self._parsed is not None and not self.is_read
         self._count = 0
         self._units = 0.0
         self._waited_s = 0.0
         self._asked_at = 0.0
         self._is_finished = False
         self._retried: set[str] = set()
+
+    def warnings(self) -> list[str]:
+        """Return a sentence on each likely mistake. Items are read only while they could clear a name of suspicion."""
+        statement = StatementNames(self._text)
+        if not (table := statement.table):
+            return []
+        keys = self._names.recent_keys(table)
+        suspects = partial(statement.suspects, keys)
+        if suspects(self._names.learned(table)) and (key := self._written_key()):
+            self._names.learn_item(table, key)
+        if suspects(self._names.learned(table)):
+            self._names.learn_sample(table)
+        return [each.warning for each in suspects(self._names.learned(table))]
 
     def items(self) -> Iterator[Item]:
         """Yield the result's items. Only one page is in memory at a time. Raises ApiError."""
@@ -83,8 +98,7 @@ class Execution:
             return f"Done in {time_text}, {units}."
         count = f"{self._count:,} {'item' if self._count == 1 else 'items'}"
         stopped = "" if self._is_finished else " Stopped before the end."
-        advice = "" if self._count else empty_result_advice(self._text)
-        return f"{count} in {time_text}, {units}{self._access_path()}.{stopped} {advice}".rstrip()
+        return f"{count} in {time_text}, {units}{self._access_path()}.{stopped}"
 
     def explain(self, error: ApiError) -> str:
         """Return the error as a sentence, with advice for the mistakes that are usual in a shell."""
@@ -104,6 +118,14 @@ class Execution:
     @cached_property
     def _spec(self) -> TableSpec | None:
         return self._names.spec(self._source.table)
+
+    def _written_key(self) -> Item | None:
+        """Return the key of the item that an UPDATE or DELETE changes, if it gives one."""
+        if self._parsed and isinstance(write := self._parsed.statement, Update | Delete) and self._spec:
+            with suppress(ApiError):
+                if found := item_key(write.where, self._parsed.fill(None), self._spec.keys):
+                    return found[0]
+        return None
 
     def _reads_strongly(self) -> bool:
         """Return whether to ask for strong consistency, which a global index does not offer."""

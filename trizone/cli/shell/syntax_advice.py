@@ -29,9 +29,3 @@ def syntax_advice(statement: str) -> str:
     if reserved := [word for word in re.findall(r"\w+", words) if word.lower() in RESERVED]:
         return f'{reserved[0]} is a reserved word; as a name, write "{reserved[0]}".'
     return ""
-
-
-def empty_result_advice(statement: str) -> str:
-    """Return a sentence on why a SELECT may have found nothing, or "" if there is no sign of a mistake."""
-    compares_with_name = re.search(r'[=<>]\s*"', re.sub(r"'[^']*'", "", statement))
-    return "Double quotes name an attribute; a string has single ones." if compares_with_name else ""

@@ -49,6 +49,7 @@ SHARED_OPTIONS = (
     "--sarif",
     "--fail-on-race",
     "--fail-on-unrepeated",
+    "--fail-on-warning",
 )
 """Options that some commands gained after a release. An abbreviation means one only if it fits no other option."""
 FIRST_OPTIONS = ("--ephemeral", "--credentials", "--data", "--help", "--nodes-per-zone", "--port", "--tls")
