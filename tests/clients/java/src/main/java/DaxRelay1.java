@@ -1,4 +1,5 @@
 import com.amazon.dax.client.dynamodbv2.AmazonDaxClientBuilder;
+import com.amazon.dax.client.dynamodbv2.ClientConfig;
 import com.amazonaws.AmazonServiceException;
 import com.amazonaws.auth.EnvironmentVariableCredentialsProvider;
 import com.amazonaws.services.dynamodbv2.AmazonDynamoDB;
@@ -12,6 +13,7 @@ import com.fasterxml.jackson.databind.node.ObjectNode;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
+import java.util.concurrent.TimeUnit;
 
 /** AWS's DAX client for version 1 of the SDK. The argument is the cache's URL. */
 public class DaxRelay1 extends DaxRelay {
@@ -22,7 +24,11 @@ public class DaxRelay1 extends DaxRelay {
     private final AmazonDynamoDB dax;
 
     DaxRelay1(String url) {
+        var settings = new ClientConfig()
+                .withConnectTimeout(20, TimeUnit.SECONDS) // both default to 1 s, which a busy machine exceeds
+                .withHealthCheckTimeout(20, TimeUnit.SECONDS);
         dax = AmazonDaxClientBuilder.standard()
+                .withClientConfiguration(settings)
                 .withRegion("us-east-1")
                 .withEndpointConfiguration(url)
                 .withCredentials(new EnvironmentVariableCredentialsProvider())
