@@ -86,7 +86,7 @@ ONLY_IN = {
         "trizone/toolkit/local/certificate_folder.py",
         "trizone/toolkit/local/certificates.py",
     ),
-    "lark": tuple(f"trizone/api/partiql/{name}.py" for name in ("build", "faults", "grammar", "terms")),
+    "lark": tuple(f"trizone/api/partiql/{name}.py" for name in ("build", "faults", "grammar", "mistakes", "terms")),
     "numpy": tuple(f"storagenode/vectors/{name}.py" for name in ("blocks", "results", "scoring")),
     "prompt_toolkit": ("trizone/cli/shell/prompt.py",),
     "obstore": ("trizone/cluster/objects/s3.py",),

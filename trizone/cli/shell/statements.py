@@ -10,10 +10,10 @@ from contextlib import suppress
 from functools import cached_property, partial
 from typing import Any, Final
 
+from trizone.api.partiql.mistakes import StatementNames
 from trizone.api.partiql.parse import Parsed, parse
 from trizone.api.partiql.planning import item_key, plan_select
 from trizone.api.partiql.statements import Delete, Select, TableReference, Update, source_of
-from trizone.cli.shell.mistakes import StatementNames
 from trizone.cli.shell.schema import SAMPLE_ITEMS, Names
 from trizone.cli.shell.syntax_advice import syntax_advice
 from trizone.cluster.runtime.text_files import closest, suggestion

@@ -2,7 +2,7 @@
 
 import pytest
 
-from trizone.cli.shell.mistakes import StatementNames
+from trizone.api.partiql.mistakes import StatementNames
 
 KEYS = ("PK", "SK", "kind")
 KNOWN = ("stage", "order", "price")
