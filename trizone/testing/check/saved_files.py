@@ -7,11 +7,13 @@ import os
 import shutil
 import tempfile
 from collections.abc import Callable
+from contextlib import suppress
+from itertools import count
 from pathlib import Path
 from typing import Final
 
 BYTES_MAX: Final = 500 << 20
-"""Bounds the files of one check. Those of the earlier checks get as much together."""
+"""Bounds the files of one check. Those of the checks that have ended get as much together."""
 BLOCK_BYTES: Final = 4_096
 """What each file costs besides its content."""
 
@@ -38,10 +40,11 @@ class SavedFiles:
         self._bytes += os.lstat(target).st_size + BLOCK_BYTES
 
     def place(self, name: str) -> Path:
-        """Return the path for a file with this relative name, whose folder then exists. Raises OSError."""
+        """Return a free path for a file with this relative name, whose folder then exists. Raises OSError."""
         self.folder = self.folder or self._new_folder()
-        (self.folder / name).parent.mkdir(parents=True, exist_ok=True)
-        return self.folder / name
+        (wanted := self.folder / name).parent.mkdir(parents=True, exist_ok=True)
+        paths = (Path(f"{wanted}.{number}") if number > 1 else wanted for number in count(1))
+        return next(each for each in paths if not os.path.lexists(each))
 
     def _new_folder(self) -> Path:
         """Make this check's folder, and remove those of the oldest checks that exceed the bound."""
@@ -50,8 +53,18 @@ class SavedFiles:
             self.top = Path(tempfile.mkdtemp(prefix=self.top.name, dir=self.top.parent))
         (self.top / ".gitignore").write_text("*\n")  # TMPDIR may lie in a repository
         total = 0
-        for earlier in sorted(self.top.glob("check-*"), key=os.path.getmtime, reverse=True):
-            total += sum(each.lstat().st_size + BLOCK_BYTES for each in earlier.rglob("*") if not each.is_dir())
-            if total > BYTES_MAX:
-                shutil.rmtree(earlier, ignore_errors=True)
-        return Path(tempfile.mkdtemp(prefix="check-", dir=self.top))
+        with suppress(OSError):  # another check is making room too
+            for earlier in sorted(filter(_has_ended, self.top.glob("check-*")), key=os.path.getmtime, reverse=True):
+                size = sum(each.lstat().st_size + BLOCK_BYTES for each in earlier.rglob("*") if not each.is_dir())
+                if total and total + size > BYTES_MAX:  # the latest stays, even if it alone exceeds the bound
+                    shutil.rmtree(earlier, ignore_errors=True)
+                total += size
+        return Path(tempfile.mkdtemp(prefix=f"check-{os.getpid()}-", dir=self.top))
+
+
+def _has_ended(folder: Path) -> bool:
+    """Return whether the process in the folder's name is gone. Its id may have passed to another user's."""
+    with suppress(OSError, ValueError, OverflowError):
+        os.kill(int(folder.name.split("-")[1]), 0)
+        return False
+    return True

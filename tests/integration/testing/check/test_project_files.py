@@ -440,13 +440,53 @@ def test_at_the_bound_a_reruns_files_stay_beside_the_users(project, monkeypatch)
     assert f"files of reruns stay in the project, such as {project / 'large'}" in summary
 
 
-def test_only_the_oldest_checks_make_room(project, monkeypatch):
+def earlier_checks(*checks):
+    """Make the folders of checks, oldest first, each from its process and the size of its file."""
+    folders = [saved_files.SavedFiles().top / f"check-{pid}-{number}" for number, (pid, _) in enumerate(checks)]
+    for number, (folder, (_, size)) in enumerate(zip(folders, checks, strict=True)):
+        folder.mkdir(parents=True)
+        (folder / "file").write_bytes(bytes(size))
+        os.utime(folder, (number, number))
+    return folders
+
+
+ENDED = 2**30  # no system gives a process this id
+
+
+@pytest.mark.parametrize(
+    ("checks", "kept"),
+    [
+        ([(ENDED, 1), (ENDED, 1), (ENDED, 1)], [False, True, True]),
+        ([(os.getpid(), 1), (ENDED, 1), (ENDED, 1), (ENDED, 1)], [True, False, True, True]),
+        ([(ENDED, 1), (ENDED, 10_000)], [False, True]),
+    ],
+    ids=["the oldest goes", "a running one stays", "the latest stays"],
+)
+def test_only_the_oldest_ended_checks_make_room(project, monkeypatch, checks, kept):
     monkeypatch.setattr(saved_files, "BYTES_MAX", 2 * (saved_files.BLOCK_BYTES + 1))
-    summaries = []
-    for number in range(4):
-        summaries.append(changed_and_undone(project, new=str(number)))
-        os.utime(summaries[-1].rpartition(" to ")[2], (number, number))
-    assert list(map(saved_in, summaries)) == [[], [b"1"], [b"2"], [b"3"]]
+    folders = earlier_checks(*checks)
+    assert saved_in(changed_and_undone(project, new="1")) == [b"1"]
+    assert [each.exists() for each in folders] == kept
+
+
+def test_a_check_keeps_its_files_while_others_run(project, monkeypatch):
+    monkeypatch.setattr(saved_files, "BYTES_MAX", saved_files.BLOCK_BYTES + 1)
+    summaries = [changed_and_undone(project, new=text) for text in "123"]
+    assert list(map(saved_in, summaries)) == [[b"1"], [b"2"], [b"3"]]
+
+
+def test_a_folder_that_another_check_removes_meanwhile_stops_no_saving(project):
+    (top := saved_files.SavedFiles().top).mkdir()
+    (top / f"check-{ENDED}-gone").symlink_to("nothing")  # it is listed, but cannot be read
+    assert saved_in(changed_and_undone(project, new="new")) == [b"new"]
+
+
+def test_a_file_that_is_saved_twice_in_one_run_keeps_both_contents(project):
+    journal = WriteJournal(project.with_name("journal"), [project])
+    for text in ("a log's added lines", "what has replaced the log"):
+        (project / "log").write_text(text)
+        journal.save(str(project / "log"))
+    assert sorted(saved_in(*journal.summary())) == [b"a log's added lines", b"what has replaced the log"]
 
 
 def test_files_move_between_file_systems_and_links_are_not_followed(project, tmp_path, monkeypatch):
