@@ -57,6 +57,8 @@ RUNNER_CACHES: Final = (
     RunnerCache("sbt", "testOnly", ("testQuick",), ("build.sbt",)),
 )
 """docs/using/check-commands.md has the same table."""
+NO_TURBO_CACHE: Final = "local:,remote:"
+"""The value of TURBO_CACHE with which Turborepo neither reads nor writes a result."""
 _LAUNCHERS: Final = ("env", "sh", "bash", "nice", "nohup", "time")
 """Programs that start their next word, with the remaining ones as its arguments."""
 _GRADLE_SCRIPT: Final = """\
@@ -79,9 +81,7 @@ def uncached_variables(inherited: Mapping[str, str]) -> dict[str, str]:
     """
     variables = {"GODEBUG": extended(inherited.get("GODEBUG", ""), ",", f"trizonerun={secrets.token_hex(8)}")}
     variables["NX_SKIP_NX_CACHE"] = "true"
-    if "TURBO_CACHE" not in inherited:
-        variables["TURBO_FORCE"] = "true"
-    return variables
+    return variables | ({"TURBO_CACHE": NO_TURBO_CACHE} if "TURBO_CACHE" in inherited else {"TURBO_FORCE": "true"})
 
 
 def uncached_command(command: Sequence[str], folder: Path) -> list[str]:

@@ -22,6 +22,12 @@ def test_each_start_has_other_inputs_for_go_and_keeps_the_users_settings():
     assert "GOFLAGS" not in uncached_variables({})  # it would hide the flags of `go env -w`
 
 
+def test_turborepo_reads_no_cache_whatever_the_user_has_set():
+    assert uncached_variables({})["TURBO_FORCE"] == "true"
+    variables = uncached_variables({"TURBO_CACHE": "local:rw,remote:r"})
+    assert (variables["TURBO_CACHE"], "TURBO_FORCE" in variables) == ("local:,remote:", False)
+
+
 @pytest.mark.parametrize(
     ("before", "after"),
     [

@@ -17,6 +17,7 @@ import msgspec
 from trizone.testing.check.model import Exchange
 from trizone.testing.check.project_modules import JAVASCRIPT_SUFFIXES, ProjectModules
 from trizone.testing.check.write_journal import COPY_BYTES_MAX, UNGUARDED_FOLDERS, WriteJournal, project_folders
+from trizone.testing.server.runner_caches import NO_TURBO_CACHE
 from trizone.toolkit.local.aws_environment import (
     DUMMY_KEY,
     ENDPOINT_VARIABLES,
@@ -34,7 +35,7 @@ _TEST_CODE: Final = re.compile(
 """Matches the relative paths of tests. The hook uses it too, so it must mean the same in JavaScript."""
 _NO_DAEMON: Final = {"NX_DAEMON": "false"}
 """A daemon would outlive the hook's files, and still have them in its NODE_OPTIONS."""
-_NO_TASK_CACHE: Final = {"TURBO_FORCE": "false", "TURBO_CACHE": "local:,remote:"}
+_NO_TASK_CACHE: Final = {"TURBO_FORCE": "false", "TURBO_CACHE": NO_TURBO_CACHE}
 """A plain run uses TURBO_FORCE, with which Turborepo would cache a disturbed run."""
 _RESTORED: Final = (*ENDPOINT_VARIABLES, IGNORES_ENDPOINTS, *DUMMY_KEY, *NO_OTHER_KEYS, "AWS_REGION")
 """The variables that the hook sets again if Turborepo has dropped them."""
