@@ -9,9 +9,23 @@ from tests.support.mutants.suites import CheapMutantTests
 from tests.support.tiers import tiered
 
 SAMPLES = 2
+MILDER = (
+    "held upgrade",
+    "kill",
+    "failed sync",
+    "zeroed table of readers",
+    "suspected damage",
+    "slow disk",
+    "growing map",
+    "small by deletes",
+    "small by the threshold",
+    "accepted loss",
+)
+"""The stories that have a harsher relative, which CI runs each time."""
+HARSHER = [name for name in STORIES if name not in MILDER]
 
 
-@pytest.mark.parametrize("name", tiered(["crash loop"], extended=STORIES))
+@pytest.mark.parametrize("name", tiered(["crash loop"], extended=HARSHER, rotating=MILDER))
 def test_a_power_cut_during_or_after_the_event_loses_nothing(name):
     steps = tell(STORIES[name])
     for sample in range(1, SAMPLES + 1):

@@ -49,7 +49,7 @@ REQUESTS = [
 ]
 
 
-@pytest.mark.extended
+@pytest.mark.rotating
 def test_answered_and_refused_requests_leave_no_cycles():
     async def main():
         cluster, left = SimulatedCluster(1, None, routers=1), []
