@@ -102,6 +102,14 @@ def test_the_readme_leads_to_an_index_of_every_page() -> None:
     assert INDEX in LINK.findall(_read("README.md"))
 
 
+def test_the_architecture_names_every_folder_of_the_services_and_tools() -> None:
+    parents = ("router", "storagenode", "autoadmin", "trizone/toolkit", "trizone/testing", "trizone/*_tools")
+    folders = [init.parent.relative_to(ROOT) for parent in parents for init in ROOT.glob(f"{parent}/*/__init__.py")]
+    page = _read("docs/developing/architecture.md")
+    assert folders
+    assert not [folder for folder in folders if f"`{folder}/" not in page]
+
+
 def test_the_javascript_page_shows_the_text_of_the_examples() -> None:
     snippets = re.findall(r"```js\n(.*?)```", (ROOT / "docs/using/javascript-tests.md").read_text(), re.DOTALL)
     texts = {path: path.read_text() for path in ROOT.glob("examples/javascript/*/*") if path.is_file()}
