@@ -54,3 +54,9 @@ def documented(program):
     }
     assert found
     return sorted(found)
+
+
+def cited_tests(text):
+    """Return the file and the name of each test that a link's title names."""
+    links = re.findall(r'\]\(\.\./\.\./(tests/[\w/]+\.py)\s+"([\w\s]+)"\)', text)
+    return [(path, name) for path, title in links for name in title.split()]

@@ -6,11 +6,12 @@ import re
 
 import pytest
 
+from tests.support.doc_commands import cited_tests
 from tests.support.sources import PACKAGES, ROOT, repository_files
 
 COLUMNS = 120
 INDEX = "docs/README.md"
-LINK = re.compile(r"(?<!!)\[[^\]]*\]\(([^)\s]+)\)")
+LINK = re.compile(r"(?<!!)\[[^\]]*\]\(([^)\s]+)(?:\s+\"[^\"]*\")?\)")
 FENCE = re.compile(r"^ *```.*?^ *```", re.MULTILINE | re.DOTALL)
 HEADING = re.compile(r"^#+ +(.*)$", re.MULTILINE)
 MAKE = re.compile(r"(?:^|`|\$ )make ([a-z][a-z-]*)", re.MULTILINE)
@@ -60,10 +61,9 @@ def test_places_exist(page: str) -> None:
 
 def test_the_guarantees_name_tests_of_the_files_that_they_link() -> None:
     page = _read("docs/running/guarantees.md")
-    linked = "".join(_read(path) for path in set(re.findall(r"\]\(\.\./\.\./(tests/[\w/]+\.py)\)", page)))
-    names = re.findall(r"\(`(\w+)`\)", page)
-    assert names
-    assert not [name for name in names if f"def {name}(" not in linked]
+    cited = cited_tests(page)
+    assert len(cited) > 50
+    assert not [(path, name) for path, name in cited if f"def {name}(" not in _read(path)]
 
 
 def test_the_checks_see_what_is_wrong() -> None:

@@ -11,6 +11,7 @@ from pathlib import PurePosixPath
 
 import pytest
 
+from tests.support.doc_commands import cited_tests
 from tests.support.sources import HAS_GIT, ROOT, python_files, tree
 from tests.tiers import costs, plans
 from tests.tiers.catalog import Case, collect, first_cases
@@ -60,13 +61,9 @@ def test_every_function_runs_always_or_rotates_or_is_listed():
 
 
 def citations(page):
-    """Yield each name in parentheses, with the file of the link before it, or the folder if that file has stories."""
-    place = ""
-    for linked, name in re.findall(r"\]\(\.\./\.\./(tests/[\w/]+\.py)\)|\(`(\w+)`\)", page):
-        if linked:
-            place = linked if "/test_" in linked else str(PurePosixPath(linked).parent)
-        else:
-            yield place, name
+    """Yield each cited test's name with its file, or with the folder if that file has stories."""
+    for path, name in cited_tests(page):
+        yield path if "/test_" in path else str(PurePosixPath(path).parent), name
 
 
 @pytest.mark.extended

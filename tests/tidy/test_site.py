@@ -16,7 +16,7 @@ LINKED = re.compile(r'<a\b[^>]*\bhref="([^"#:]+)["#]')
 SAMPLE = {
     "docs/README.md": "# Index\n\n## First\n\n- [z](z.md)\n- [a](a.md#up---seed-1)\n\n## Second\n\n[z](z.md) [b](b.md)",
     "docs/a.md": "# A\n\n## `up --seed`\n\n## `up --seed`\n\n`[code](../NOTES.md)`",
-    "docs/b.md": "# B\n\n[notes](../NOTES.md#notes) [folder](../examples/)",
+    "docs/b.md": "# B\n\n[notes](../NOTES.md#notes) [folder](../examples/\n'title')",
     "docs/z.md": "# Z",
     "docs/site.css": "",
     "NOTES.md": "# Notes\n\n[back](docs/a.md#up---seed)",

@@ -15,7 +15,7 @@ from pathlib import Path
 from mkdocs.config.defaults import MkDocsConfig
 from mkdocs.structure.files import File, Files, InclusionLevel
 
-_CODE_OR_LINK = re.compile(r"^ *(`{3,}).*?^ *\1|(`+).+?\2|(?<=\]\()(?P<path>[^)\s#:]+)(?=[#)])", re.M | re.S)
+_CODE_OR_LINK = re.compile(r"^ *(`{3,}).*?^ *\1|(`+).+?\2|(?<=\]\()(?P<path>[^)\s#:]+)(?=[#)\s])", re.M | re.S)
 _HEADING_OR_PAGE = re.compile(r"^##+ +(.+)|\]\((\w[^)\s#:]*\.md)[#)]", re.M)
 _IMAGES = (".png", ".svg", ".jpg", ".gif")
 
