@@ -99,7 +99,8 @@ def read_slice(
     if not request.limit or request.since_ms or known is None or stream is None:
         return True
     shard = find_shard(store, request.label, known, request.shard)  # it may have closed since the last slice
-    if shard is None:
+    # A trim since the last slice may have taken the next rows. The reader learns of that with its next request.
+    if shard is None or reply.next_position <= known.trimmed:
         return True
     high = shard.end or store.applied().position + 1
     if (start := layout.change_key(reply.next_position, reply.next_number)) >= layout.change_key(high):

@@ -7,12 +7,13 @@ import pytest
 
 from tests.support.samples.partition import NOW_MS, TABLE, Leader, item, put
 from tests.support.samples.schemas import LABEL, read, streamed
+from trizone.cluster.requests.stream_gaps import has_gap
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.table import Index, KeySchema, StreamView, Table, TableStream
 from trizone.dynamo.values import Item, load
 from trizone.replication.messages import NORMAL, Entry
 from trizone.storagenode.state.changes.stream_ranges import StreamRange, stream_reader
-from trizone.storagenode.state.changes.streams import SLICE_ROWS, place_of_time, trimmed_before
+from trizone.storagenode.state.changes.streams import SLICE_ROWS, begin, place_of_time, read_slice, trimmed_before
 from trizone.storagenode.state.commands.indexes import encode_read, encode_touch
 from trizone.storagenode.state.partition import PartitionMachine
 from trizone.storagenode.storage import layout
@@ -116,6 +117,25 @@ def test_pages_give_every_record_once(limit: int) -> None:
         place = reply.next_position, reply.next_number
     assert found == [str(n) for n in range(2 * SLICE_ROWS + 5)]
     assert (reply.next_position, reply.next_number) == (leader.position + 1, 0)
+
+
+def test_a_page_ends_where_a_trim_overtakes_it_and_the_next_read_finds_the_gap() -> None:
+    leader = Leader(table=streamed())
+    for n in range(4 * SLICE_ROWS):
+        leader.put(item("a", n))
+    leader.apply()
+    request = storage_pb2.ReadStream(label=LABEL, limit=1000, max_bytes=1 << 20)
+    page = begin(leader.store, request, streamed(), leader.partition.readers.streams)
+    assert not read_slice(leader.store, request, streamed(), leader.partition.readers.streams, page)
+    last_expired = leader.position - SLICE_ROWS
+    append(leader, encode_read({stream_reader(LABEL): last_expired}, (last_expired, 0)))
+    leader.put(item("a", -1))  # each batch deletes some of the trimmed rows
+    leader.apply()
+    while not read_slice(leader.store, request, streamed(), leader.partition.readers.streams, page):
+        pass
+    assert [load(record.keys)["sk"]["N"] for record in page.records] == [str(n) for n in range(SLICE_ROWS)]
+    place = page.next_position, page.next_number
+    assert has_gap(read(leader, place=place), *place)
 
 
 def test_a_page_ends_at_its_bytes_but_has_one_record() -> None:
