@@ -1,7 +1,7 @@
 """Judges the names of a policy's actions: those that requests need here, those that only AWS has, and mistakes.
 
-A policy that was written for AWS allows much that Trizone lacks, which is harmless. In a Deny, every action that never
-matches is named, because its author relies on it. Actions are in lower case, and may have wildcards.
+A policy that was written for AWS allows much that Trizone lacks, which is harmless. In a Deny or a NotAction, every
+action that never matches is named, because its author relies on it. Actions are in lower case, and may have wildcards.
 """
 
 from __future__ import annotations

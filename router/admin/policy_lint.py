@@ -143,7 +143,8 @@ def _wrong_path(arn: str, owner: str) -> str:
 
 def _action_names(statement: Statement) -> Iterator[str]:
     """Yield a warning for each action of the statement that never matches, unless it is merely allowed on AWS."""
-    return filter(None, (action_warning(each, is_denied=statement.deny) for each in statement.actions.texts))
+    is_denied = statement.deny or statement.actions.inverted  # an Allow's NotAction is meant to refuse too
+    return filter(None, (action_warning(each, is_denied=is_denied) for each in statement.actions.texts))
 
 
 def _is_for_other_services(statement: Statement) -> bool:

@@ -164,3 +164,8 @@ def test_an_allow_for_another_service_may_name_its_resources():
     statement = {"Effect": "Allow", "Resource": f"arn:aws:logs:us-east-1:{OWN}:*"}
     assert warnings(statement | {"Action": "logs:PutLogEvents"}) == []
     assert "the service here is dynamodb" in warnings(statement | {"Action": "dynamodb:GetItem"})[0]
+
+
+@pytest.mark.parametrize("action", ["cloudformation:RemoveStack", "lambda:DeleteMapping", "dynamodb:InjectError"])
+def test_an_exception_from_an_allow_that_never_matches_is_named(action):
+    assert "never matches" in warnings({"Effect": "Allow", "NotAction": ["dynamodb:DeleteTable", action]})[0]
