@@ -188,13 +188,14 @@ def check_name(name: str, owner: str, stateful_sets: Sequence[Any]) -> None:
     owners = {}
     for each in stateful_sets:
         if cluster := each["spec"]["selector"].get("matchLabels", {}).get("app.kubernetes.io/instance"):
-            owners[cluster] = each["metadata"].get("annotations", {}).get("trizone/owner")
+            # The chart of 0.6.0 noted no owner, and named each cluster after its release.
+            owners[cluster] = each["metadata"].get("annotations", {}).get("trizone/owner", cluster)
     if name in owners:
         return
     release = owner.partition("/")[0]
     for cluster, its_owner in owners.items():
-        # The chart of 0.6.0 noted no owner, and named each cluster after its release.
-        if its_owner == owner or (its_owner is None and cluster == release):
+        # A release that is the chart alone has no other cluster, neither before it becomes a parent nor afterwards.
+        if its_owner in (owner, release) or its_owner.startswith(f"{owner}/"):
             raise HookError(
                 f"This would replace the cluster {cluster} by an empty one named {name}. Set fullnameOverride to "
                 f"{cluster}. To add a second cluster, first upgrade the release without it."

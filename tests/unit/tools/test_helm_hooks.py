@@ -137,7 +137,10 @@ def clusters(**owners):
     ]
 
 
-@pytest.mark.parametrize(("owner", "running"), [("shop", "shop"), ("shop/db", "shop/db"), ("shop/db", None)])
+@pytest.mark.parametrize(
+    ("owner", "running"),
+    [("shop", "shop"), ("shop/db", "shop/db"), ("shop/db", None), ("shop/db", "shop"), ("shop", "shop/db")],
+)
 def test_a_running_cluster_keeps_its_name(owner, running):
     check_name("shop", owner, clusters(shop=running))
     with pytest.raises(HookError, match="Set fullnameOverride to shop"):
@@ -146,5 +149,6 @@ def test_a_running_cluster_keeps_its_name(owner, running):
 
 def test_a_new_cluster_may_join_those_of_other_aliases_and_releases():
     check_name("shop-db", "shop/db", clusters(shop="shop/cache", old=None, blog="blog/db"))
+    check_name("shop", "shop", clusters(old=None, blog="blog/db", shops="shops"))
     with pytest.raises(HookError, match="cluster mine by"):
         check_name("shop-db", "shop/db", clusters(shop="shop/cache", mine="shop/db"))
