@@ -1,5 +1,6 @@
 """The shell's warnings of likely mistakes, in scripts and at the prompt."""
 
+import math
 import subprocess
 
 import pytest
@@ -7,7 +8,9 @@ import pytest
 from tests.support.doc_commands import blocks, page
 from tests.support.launching import called, trizone_command
 from tests.support.terminal import EDITING_BEGINS, in_terminal
+from trizone.cli.shell import schema
 from trizone.cli.shell.schema import SAMPLE_ITEMS
+from trizone.toolkit.client.dynamo_client import DynamoClient
 
 GUARDED_DELETE = """\\create {table} id
 INSERT INTO {table} VALUE {{'id': 'a', 'stage': 'SHIPPED'}};
@@ -66,6 +69,19 @@ def quotas(cluster):
 def test_real_attributes_are_compared_without_a_warning(cluster, quotas, text):
     ended = run(cluster, text.format(last=quotas), "--fail-on-warning")
     assert (ended.returncode, ended.stderr) == (0, "")
+
+
+def test_a_script_does_not_scan_again_for_each_statement_with_the_same_name(cluster, quotas, monkeypatch):
+    operations, send = [], DynamoClient.send
+
+    def recorded(client, operation, *arguments):
+        operations.append(operation)
+        return send(client, operation, *arguments)
+
+    monkeypatch.setattr(DynamoClient, "send", recorded)
+    monkeypatch.setattr(schema, "ANSWERS_KEPT_S", math.inf)
+    ended = run(cluster, f"SELECT * FROM quotas WHERE id = '{quotas}' AND used < \"rare\";" * 5)
+    assert (ended.stderr.count("Warning"), operations.count("Scan")) == (5, 1)
 
 
 def test_the_prompt_asks_before_a_write_as_the_manual_shows(cluster, sql):

@@ -18,7 +18,8 @@ SAMPLE_ITEMS: Final = 50
 """How many items are read to learn a table's attributes."""
 ATTRIBUTES_MAX: Final = 1_000
 """How many names are kept for each table."""
-KEYS_KEPT_S: Final = 1.0
+ANSWERS_KEPT_S: Final = 1.0
+"""How long the statements of a script share a table's keys, and a sample that lacks a name."""
 
 
 def spec_of(description: dict[str, Any]) -> TableSpec:
@@ -34,6 +35,7 @@ class Names:
         self._attributes: dict[str, set[str]] = {}
         self._sampled: set[str] = set()
         self._keys: dict[str, tuple[float, list[str]]] = {}  # with the time at which they were asked for
+        self._sought: dict[str, tuple[float, AbstractSet[str]]] = {}  # the time and the names of the last `look_for`
 
     def tables(self) -> list[str]:
         """List the tables."""
@@ -51,13 +53,13 @@ class Names:
         if (spec := self.spec(table)) is None:
             return []
         if table not in self._sampled:
-            self.learn_sample(table)
+            self._learn_sample(table)
         return list(dict.fromkeys([*spec.key(), *spec.attribute_types, *sorted(self.learned(table))]))
 
     def recent_keys(self, table: str) -> list[str]:
         """List the key attributes of a table and its indexes, without asking again for each statement of a script."""
         asked_at, keys = self._keys.get(table, (-math.inf, []))
-        if time.monotonic() - asked_at > KEYS_KEPT_S:
+        if time.monotonic() - asked_at > ANSWERS_KEPT_S:
             spec = self.spec(table)
             keys = list(spec.attribute_types) if spec else []
             self._keys[table] = (time.monotonic(), keys)
@@ -67,7 +69,14 @@ class Names:
         """Return the attributes of the items that were read so far."""
         return self._attributes.get(table, frozenset())
 
-    def learn_sample(self, table: str) -> None:
+    def look_for(self, table: str, names: AbstractSet[str]) -> None:
+        """Read a sample, unless one was just read for these attributes. It can cost far more than a statement."""
+        sampled_at, sought = self._sought.get(table, (-math.inf, frozenset()))
+        if not names <= sought or time.monotonic() - sampled_at > ANSWERS_KEPT_S:
+            self._learn_sample(table)
+            self._sought[table] = (time.monotonic(), names)
+
+    def _learn_sample(self, table: str) -> None:
         """Read a few items, and remember their attributes."""
         self._sampled.add(table)
         with suppress(ApiError):

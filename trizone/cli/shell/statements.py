@@ -62,8 +62,8 @@ class Execution:
         suspects = partial(statement.suspects, keys)
         if suspects(self._names.learned(table)) and (key := self._written_key()):
             self._names.learn_item(table, key)
-        if suspects(self._names.learned(table)):
-            self._names.learn_sample(table)
+        if doubtful := suspects(self._names.learned(table)):
+            self._names.look_for(table, {each.name for each in doubtful})
         return [each.warning for each in suspects(self._names.learned(table))]
 
     def items(self) -> Iterator[Item]:
