@@ -46,6 +46,8 @@ class Reason(StrEnum):
     """The account's throughput quota is exhausted."""
     INDEX_THROTTLED = "index-throttled"
     """A global secondary index lacks the capacity for a write to its table."""
+    NEEDS_HTTPS = "needs-https"
+    """The request came as plain HTTP to a port with TLS."""
 
 
 def reason_of(code: str, error_type: str, message: str) -> Reason | None:

@@ -20,6 +20,7 @@ from trizone.api.http.content_coding import (
 from trizone.api.http.messages import HttpRequest, HttpResponse
 from trizone.cluster.runtime.steps import Steps
 from trizone.dynamo.checksum import crc32
+from trizone.dynamo.reasons import REASON_HEADER, Reason
 
 REASONS = {
     200: b"OK",
@@ -132,4 +133,5 @@ def refusal(status: int, message: str, type_: str = "SerializationException") ->
 def needs_https() -> bytes:
     """Return the whole response to plain HTTP at a port with TLS."""
     answer = refusal(400, "This port serves HTTPS; begin the endpoint with https://.")
-    return b"".join(encode(answer, {}, b"", b"connection: close\r\n"))
+    lines = f"{REASON_HEADER}: {Reason.NEEDS_HTTPS}\r\nconnection: close\r\n"
+    return b"".join(encode(answer, {}, b"", lines.encode()))

@@ -20,6 +20,7 @@ from trizone.cluster.monitoring.hot_keys import PATH as HOT_KEYS_PATH
 from trizone.cluster.monitoring.hot_keys import HotKeys
 from trizone.cluster.monitoring.kept_requests import PATH as KEPT_PATH
 from trizone.dynamo.errors import NOT_AN_API_ERROR, ApiError
+from trizone.dynamo.reasons import Reason
 from trizone.dynamo.strict import StrictRule, rules_in_force
 from trizone.errors import AccessError, ClientError, NoRouterError, RefusedError, UnreachableError
 from trizone.toolkit.client.dynamo_client import DynamoClient
@@ -113,6 +114,9 @@ class RouterClient(DynamoClient):
                     headers = {HEALTH_HEADER: "1"} if path == "/" else {}
                     response, content = self._exchange(connection, method, path, body, headers)
             except ApiError as error:
+                if error.reason is Reason.NEEDS_HTTPS:  # if HTTPS was tried too, its failure is the one to report
+                    problem = problem or OSError("the port serves HTTPS, so begin the endpoint with https://")
+                    break
                 if not any_status:
                     raise _refusal(tried, path, error) from None
                 self.endpoint = tried

@@ -19,6 +19,7 @@ from trizone.cluster.net import listener
 from trizone.cluster.net.handshakes import LOG_INTERVAL_S, FailedHandshakes, HandshakeCause
 from trizone.cluster.runtime.clock import SystemClock
 from trizone.cluster.security.https import HttpsContext
+from trizone.errors import NoRouterError
 from trizone.toolkit.client.router_client import RouterClient
 from trizone.toolkit.client.target import Endpoint
 
@@ -162,6 +163,17 @@ def test_a_command_that_tries_both_schemes_is_no_failure():
             return client.probe().scheme
 
     assert causes(None, command, fails=False) == ("http", {})
+
+
+@pytest.mark.parametrize("any_status", [False, True])
+def test_a_command_with_the_wrong_scheme_finds_no_router_and_gets_the_remedy(files, any_status):
+    def command(port):
+        client = RouterClient(Endpoint("http", "127.0.0.1", port), {})
+        with closing(client), pytest.raises(NoRouterError) as failure:
+            client.probe(any_status=any_status)
+        return str(failure.value)
+
+    assert causes(files, command)[0].endswith("begin the endpoint with https://.")
 
 
 def test_each_cause_is_logged_once_in_an_interval_with_the_number_left_out(caplog):
