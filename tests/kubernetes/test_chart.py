@@ -103,10 +103,12 @@ def test_an_upgrade_replaces_one_pod_at_a_time_and_keeps_the_secrets(namespace):
     before, secrets = namespace.pods(), namespace.secrets()
     with under_load(namespace, ENDPOINT), ThreadPoolExecutor() as pool:
         upgrading = pool.submit(upgrade, f"--set=settings.watchdog_seconds={60 + revision()}")
+        # All auto-admins are unready during an election, so a new one counts from the moment it was first ready.
+        settled = {}
         while wait([upgrading], timeout=1).not_done:
-            # An auto-admin is also unready during an election, so only pods that were replaced count.
             pods = namespace.pods()
-            serving = [pod for pod in pods.values() if is_ready(pod) or is_untouched(pod, before)]
+            settled |= {name: pod for name, pod in pods.items() if "-autoadmin-" in name and is_ready(pod)}
+            serving = [pod for pod in pods.values() if is_ready(pod) or is_untouched(pod, before | settled)]
             assert len(serving) >= len(before) - 1
         upgrading.result()
     assert not uids(before) & uids(namespace.pods())

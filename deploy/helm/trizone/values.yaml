@@ -30,7 +30,7 @@ nameOverride: ""
 fullnameOverride: ""
 # A parent chart's condition may use `enabled`. It has no default, which would override the parent's tags.
 
-# For all objects and pods. The chart's own keys win. Changing these four restarts all pods, one at a time.
+# For all objects and pods. The chart's own keys win. Changing these five restarts all pods, one at a time.
 commonLabels: {}
 commonAnnotations: {}
 # For all pods.
