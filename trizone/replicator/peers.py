@@ -10,7 +10,7 @@ from google.protobuf.message import DecodeError, Message
 
 from trizone.cluster.net.envelope import Envelope
 from trizone.cluster.net.link_probes import REGION_PROBE, ProbedLink
-from trizone.cluster.net.transport import Transport, TransportError
+from trizone.cluster.net.transport import CallFailedError, Transport, TransportError
 
 CALL_TIMEOUT_S: Final = 20.0
 """How long a call may take: longer than a leader takes to be replaced."""
@@ -73,7 +73,7 @@ class PeerRegions:
                 reply = reply_type()
                 reply.ParseFromString(answer)
             except (TransportError, OSError, DecodeError) as error:
-                reason = str(error)
+                reason = f"{error.problem} at {address}" if isinstance(error, CallFailedError) else str(error)
                 # The next call begins with another one.
                 addresses.append(addresses.pop(addresses.index(address)))
                 continue

@@ -137,4 +137,4 @@ class CheckedTransport:
 
     def _name_of(self, node: int) -> str:
         place = self.topology().node(node)
-        return f"node {node}" if place is None else f"node {place.name} (id {node})"
+        return "" if place is None else place.name

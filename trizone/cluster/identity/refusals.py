@@ -47,6 +47,8 @@ class Refusals:
                 _log.info("%s", text)
         seen = self._seen[text]
         seen.kept_until = now + (CLONE_SHOWN_S if is_clone else SHOWN_S)
+        if error.cause == RefusalCause.PREDECESSOR:  # every rebuild under a former name begins so
+            return
         if not seen.is_shown and (is_clone or now - seen.first_at >= LASTING_S):
             seen.is_shown = True
             _log.warning("%s", text)

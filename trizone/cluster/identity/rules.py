@@ -18,6 +18,7 @@ class RefusalCause(StrEnum):
     """Why a call is refused. The values travel between processes."""
 
     WRONG_PEER = "wrong-peer"
+    PREDECESSOR = "predecessor"
     OTHER_CLUSTER = "other-cluster"
     OTHER_HISTORY = "other-history"
     COPY = "copy"
@@ -34,6 +35,7 @@ REMEDIES = {
         "The caller looks the name up again. If the process that it wants has been replaced, this ends with the "
         "rebuild. Otherwise start that process, or correct its address."
     ),
+    RefusalCause.PREDECESSOR: "This ends when that node's replicas are rebuilt.",
     RefusalCause.OTHER_CLUSTER: "Give each process its own cluster's settings, and start the nodes that are missing.",
     RefusalCause.OTHER_HISTORY: (
         "One of the two was founded on empty volumes, and neither changes the other. Mount the right volumes, or empty "
@@ -65,7 +67,10 @@ def lost_refusal(own: object, lost: object) -> CallRefusedError:
 
 
 def check_envelope(own: Introduction, method: str, envelope: Envelope, name_of: Callable[[int], str]) -> None:
-    """Raise CallRefusedError unless the call is for this process, and from its cluster. `name_of` names a node."""
+    """Raise CallRefusedError unless the call is for this process, and from its cluster.
+
+    `name_of` returns a node's name, or "" if it is unknown.
+    """
     sender = envelope.sender
     if sender is not None and method.startswith(REGIONS):
         _check_fork(own, sender)
@@ -74,7 +79,10 @@ def check_envelope(own: Introduction, method: str, envelope: Envelope, name_of: 
     if server_role(method) not in (None, own.role):
         raise refusal(RefusalCause.WRONG_PEER, own, sender, f"its call is for the service {server_role(method)}")
     if envelope.node not in (0, own.node):
-        raise refusal(RefusalCause.WRONG_PEER, own, sender, f"its call is for {name_of(envelope.node)}")
+        name = name_of(envelope.node)
+        cause = RefusalCause.PREDECESSOR if name and name == own.name else RefusalCause.WRONG_PEER
+        meant = f"{name} (id {envelope.node})" if name else envelope.node
+        raise refusal(cause, own, sender, f"its call is for node {meant}")
     if envelope.region not in ("", own.region):
         finding = f"its call is for region {envelope.region}, not for {own.region}"
         raise refusal(RefusalCause.WRONG_PEER, own, sender, finding)

@@ -38,6 +38,7 @@ TOLD_MAX = 1_000
 LOGIN_KEY = "trizone-login"
 """The metadata in which a command names its user and machine, for the audit log. Older versions ignore it."""
 
+_SILENT = "it is unreachable, hangs, or closes the connection"
 _log = logging.getLogger(__name__)
 
 
@@ -128,7 +129,8 @@ class CallerCredentials:
             return
         if (address, reason) not in self._told and len(self._told) < TOLD_MAX:
             self._told.add((address, reason))
-            _log.error("%s cannot be called: %s", address, reason)
+            # Silence is no fault of the credentials, and whoever waits for the peer reports it.
+            _log.log(logging.INFO if reason == _SILENT else logging.ERROR, "%s cannot be called: %s", address, reason)
 
 
 def connection_problem(details: str) -> str:
@@ -141,7 +143,7 @@ def connection_problem(details: str) -> str:
     if "tls handshake failed" in details or "ssl handshake failed" in details:
         return "no TLS handshake: it lacks TLS, or a certificate has expired or is from another authority"
     is_unanswered = "handshake" in details or "before receiving settings frame" in details  # HTTP/2's handshake
-    return "it is unreachable, hangs, or closes the connection" if is_unanswered else ""
+    return _SILENT if is_unanswered else ""
 
 
 def operator_of(context: aio.ServicerContext[bytes, bytes]) -> CallingOperator:

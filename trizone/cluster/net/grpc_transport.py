@@ -38,6 +38,7 @@ from trizone.cluster.net.handler_tasks import HandlerTasks, guarded
 from trizone.cluster.net.listener import bind_failure
 from trizone.cluster.net.local_streams import LocalServer, LocalStream, connect
 from trizone.cluster.net.transport import (
+    CallFailedError,
     CallRefusedError,
     Handlers,
     Server,
@@ -392,11 +393,11 @@ class GrpcTransport:
             with connection.tracking(call):
                 answer: bytes | None = await _within(timeout_s, call)
         except TimeoutError as error:
-            raise TransportError(f"{method} at {address} failed: Deadline Exceeded") from error
+            raise CallFailedError(method, address, "no answer in time") from error
         except (aio.AioRpcError, aio.UsageError) as error:
             if isinstance(error, aio.AioRpcError):
                 self._failed(address, error.code(), error.details() or "")
-            raise TransportError(f"{method} at {address} failed: {_reason(error)}") from error
+            raise CallFailedError(method, address, _reason(error)) from error
         except asyncio.CancelledError:
             if _cancelled_by_caller():
                 raise

@@ -18,6 +18,14 @@ class TransportError(Exception):
     """The peer was unreachable, the connection broke, or the call timed out. The peer may have executed the call."""
 
 
+class CallFailedError(TransportError):
+    """A call has failed. `problem` says why for an operator, without the name of the call."""
+
+    def __init__(self, method: str, address: str, problem: str) -> None:
+        super().__init__(f"{method} at {address} failed: {problem}")
+        self.problem = problem
+
+
 class CutOffError(TransportError):
     """An injected fault stopped the call. A handler may raise it to fail the call without a log entry."""
 

@@ -23,7 +23,7 @@ def test_a_wrong_calendar_neither_shortens_nor_extends_a_timeout(monkeypatch, er
         server = await transport.serve("127.0.0.1:0", Handlers(unary={"Test/Echo": echo}))
         try:
             async with asyncio.timeout(10):
-                with pytest.raises(TransportError, match="Deadline Exceeded"):
+                with pytest.raises(TransportError, match="no answer in time"):
                     await transport.call(server.address, "Test/Echo", b"late", 0.02)
                 may_answer.set()
                 assert await transport.call(server.address, "Test/Echo", b"in time", 30) == b"in time"

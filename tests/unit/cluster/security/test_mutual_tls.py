@@ -366,7 +366,9 @@ async def test_the_log_tells_a_wrong_role_from_a_wrong_authority(
 @pytest.mark.parametrize("details", ["tcp handshaker shutdown", "Handshake timed out", "Handshake read failed"])
 def test_silence_is_not_blamed_on_tls(authority: Authority, caplog: pytest.LogCaptureFixture, details: str) -> None:
     caller = CallerCredentials(Security("", authority.credentials(authority.files("router"), "router")))
-    caller.failed("node:1", grpc.StatusCode.UNAVAILABLE, details)
+    with caplog.at_level("INFO"):
+        caller.failed("node:1", grpc.StatusCode.UNAVAILABLE, details)
     (message,) = caplog.messages
+    assert caplog.records[0].levelname == "INFO", "a command would show it, although it expects lost machines"
     assert "unreachable" in message
     assert "TLS" not in message
