@@ -95,6 +95,8 @@ def _values_of(node: _Node, meant: Collection[str]) -> list[_Node]:
         left, right = operands
         if left.data not in _ATTRIBUTES:
             return []
+        if (name := _lone_name(right)) is not None and unquoted(name) in meant:
+            return [left]
         is_attribute = right.data in _ATTRIBUTES and not _is_doubtful(right, meant)
         return [left] if is_attribute and _is_doubtful(left, meant) else [right]
     if node.data in _ATTRIBUTE_FIRST:

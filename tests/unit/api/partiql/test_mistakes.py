@@ -54,6 +54,7 @@ def test_a_double_quoted_value_in_a_condition(start, condition):
         f'FROM t WHERE {ITEM} SET a = "X"',
         "INSERT INTO t VALUE {'PK': 'p', 'SK': \"X\"}",
         f"DELETE FROM t WHERE {ITEM} AND stage <> X",
+        f"DELETE FROM t WHERE {ITEM} AND X <> stage",
         f'DELETE FROM t WHERE {ITEM} AND a = "X" AND b = "X"',
     ],
 )
