@@ -46,7 +46,7 @@ class Cluster:
         self.meter = Meter(data)
         self.endpoint = ""
         self._source = source
-        self._arguments = [f"--set={setting}" for setting in settings]
+        self._settings = settings
         self._running = ExitStack()
 
     @property
@@ -54,9 +54,10 @@ class Cluster:
         """The storage nodes' directories."""
         return sorted(path for path in (self.data / "nodes").iterdir() if path.is_dir())
 
-    def start(self) -> None:
+    def start(self, more_settings: Sequence[str] = ()) -> None:
         """Start all processes, and wait until they are ready."""
-        endpoint, _ = self._running.enter_context(running_cluster(self.data, self._arguments, self._source))
+        arguments = [f"--set={setting}" for setting in (*self._settings, *more_settings)]
+        endpoint, _ = self._running.enter_context(running_cluster(self.data, arguments, self._source))
         self.endpoint = endpoint.rstrip("/")
 
     def stop(self) -> None:

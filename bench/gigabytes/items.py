@@ -27,6 +27,7 @@ SAMPLE = 1_000
 PROBE_TIMEOUT_S = 1.0
 """A new probe starts this often, so that the router's growing delays between retries do not count."""
 _SCRAMBLE = 0x9E3779B97F4A7C15  # odd, so different numbers have different keys
+_UNSCRAMBLE = pow(_SCRAMBLE, -1, 2**64)
 
 Post: TypeAlias = Callable[[str, dict[str, Any]], Awaitable[dict[str, Any]]]
 _Task = TypeVar("_Task")
@@ -39,6 +40,11 @@ class WrongItemsError(Exception):
 def key_of(number: int) -> dict[str, Any]:
     """Return an item's key. Consecutive numbers lie far apart."""
     return {"pk": {"S": f"{number * _SCRAMBLE % 2**64:016x}"}, "sk": {"S": "0"}}
+
+
+def number_of(item: dict[str, Any]) -> int:
+    """Return the number whose key an item has."""
+    return int(item["pk"]["S"], 16) * _UNSCRAMBLE % 2**64
 
 
 def item_of(number: int, version: int) -> dict[str, Any]:
@@ -61,6 +67,8 @@ async def connection(endpoint: str) -> AsyncIterator[Post]:
     async def post(operation: str, body: dict[str, Any]) -> dict[str, Any]:
         request, backoff = http_request(endpoint, operation, body), Backoff(0.05, 2.0)
         for _ in range(ATTEMPTS):
+            if writer.is_closing():  # uvloop would raise a RuntimeError
+                raise ConnectionResetError("The router has closed the connection.")
             writer.write(request)
             head = await reader.readuntil(b"\r\n\r\n")
             answer: dict[str, Any] = orjson.loads(await reader.readexactly(content_length(head)))
@@ -83,7 +91,7 @@ class Items:
 
     async def load(self, endpoint: str) -> None:
         """Put all items."""
-        await _each(endpoint, batches(self.present, WRITE_BATCH), lambda post, batch: self._put(post, batch, 0))
+        await each_task(endpoint, batches(self.present, WRITE_BATCH), lambda post, batch: self._put(post, batch, 0))
 
     async def overwrite_until_cut(self, endpoint: str, seconds: float, cut: Callable[[], None]) -> range:
         """Put version 1 of the items, and call `cut` in the middle of that. Return the numbers that were sent."""
@@ -99,7 +107,7 @@ class Items:
             await self._put(post, batch, 1)
 
         try:
-            await _each(endpoint, batches(self.present, WRITE_BATCH), put)
+            await each_task(endpoint, batches(self.present, WRITE_BATCH), put)
         except (OSError, EOFError):
             if not was_cut:
                 raise
@@ -113,7 +121,7 @@ class Items:
             deletes = [{"DeleteRequest": {"Key": key_of(number)}} for number in batch]
             await post("BatchWriteItem", {"RequestItems": {self.table: deletes}})
 
-        await _each(endpoint, batches(self.present[kept:], WRITE_BATCH), delete)
+        await each_task(endpoint, batches(self.present[kept:], WRITE_BATCH), delete)
         self.present = self.present[:kept]
 
     def traffic(self, endpoint: str) -> Iterator[bytes]:
@@ -160,8 +168,8 @@ class Items:
                 body["ExclusiveStartKey"] = page["LastEvaluatedKey"]
 
         for numbers in (overwritten, self._sample(SAMPLE)):
-            await _each(endpoint, batches(numbers, READ_BATCH), compare)
-        await _each(endpoint, range(CONNECTIONS), scan)
+            await each_task(endpoint, batches(numbers, READ_BATCH), compare)
+        await each_task(endpoint, range(CONNECTIONS), scan)
         if count != len(self.present):
             raise WrongItemsError(f"{self.table} has {count:,} items instead of {len(self.present):,}.")
 
@@ -180,7 +188,7 @@ class Items:
         return {item["pk"]["S"]: item for item in answer["Responses"][self.table]}
 
 
-async def _each(endpoint: str, tasks: Iterable[_Task], work: Callable[[Post, _Task], Awaitable[None]]) -> None:
+async def each_task(endpoint: str, tasks: Iterable[_Task], work: Callable[[Post, _Task], Awaitable[None]]) -> None:
     """Do the tasks on `CONNECTIONS` connections. Raise the first error once all have ended, so no answer is missed."""
     left = iter(tasks)
 

@@ -94,7 +94,7 @@ class Steps:
         self._wait_for_replicas()
         self._cluster.lose_disk(node)
         with self._timed("rebuild"):
-            _wait_for_first_replica(node)
+            wait_for_first_replica(node)
             self._wait_for_replicas()
         os.sync()
         stores, snapshots = (_copy(node / name, self._cluster.data.parent) for name in ("partitions", "snapshots"))
@@ -119,7 +119,7 @@ class Steps:
 
         cluster.lose_disk(node := cluster.nodes[-1])
         with self._timed("busy-rebuild"):
-            _wait_for_first_replica(node)
+            wait_for_first_replica(node)
             self._show_latency("p99 rebuilding", uvloop.run(beside_rebuild()))
             self._wait_for_replicas()
 
@@ -132,18 +132,8 @@ class Steps:
 
     def backup(self) -> None:
         """Back the table up to the archive."""
-        endpoint = self._cluster.endpoint
         with self._timed("backup"):
-            details = call(endpoint, "CreateBackup", {"TableName": self._items.table, "BackupName": "bench"})
-            arn = details["BackupDetails"]["BackupArn"]
-
-            def state() -> str:
-                described = call(endpoint, "DescribeBackup", {"BackupArn": arn})["BackupDescription"]
-                return str(described["BackupDetails"]["BackupStatus"])
-
-            wait_until(lambda: state() != "CREATING", "the backup")
-        if state() != "AVAILABLE":
-            sys.exit(f"The backup is {state()}.")
+            arn = back_up(self._cluster.endpoint, self._items.table)
         self._backup = arn, copy.deepcopy(self._items)
         _say("", f"the archive takes {disk_bytes(self._cluster.data / 'archive').total() / 1e6:,.0f} MB")
 
@@ -246,7 +236,22 @@ class Steps:
         _say(name, f"{1e3 * self.figures[name]:.1f} ms at {rate}; {slowest}; {measured.errors} failed")
 
 
-def _wait_for_first_replica(node: Path) -> None:
+def back_up(endpoint: str, table: str) -> str:
+    """Back a table up, and return the finished backup's ARN. Exit if it fails."""
+    arn: str = call(endpoint, "CreateBackup", {"TableName": table, "BackupName": "bench"})["BackupDetails"]["BackupArn"]
+
+    def state() -> str:
+        described = call(endpoint, "DescribeBackup", {"BackupArn": arn})["BackupDescription"]
+        return str(described["BackupDetails"]["BackupStatus"])
+
+    wait_until(lambda: state() != "CREATING", "the backup")
+    if state() != "AVAILABLE":
+        sys.exit(f"The backup is {state()}.")
+    return arn
+
+
+def wait_for_first_replica(node: Path) -> None:
+    """Wait until an emptied node has begun to rebuild."""
     began = time.monotonic()
     wait_until(lambda: any(files_in(node / "partitions")) or any(files_in(node / "snapshots")), "a rebuild")
     _say("", f"the empty node began its first replica after {time.monotonic() - began:.1f} s")

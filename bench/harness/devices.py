@@ -18,6 +18,8 @@ class DeviceReading(NamedTuple):
     syncs: int
     written_bytes: int
     discarded_bytes: int = 0
+    reads: int = 0
+    writes: int = 0
 
 
 def read_device(folder: Path) -> DeviceReading | None:
@@ -35,4 +37,6 @@ def read_device(folder: Path) -> DeviceReading | None:
         syncs=fields.get(15) or fields[4],
         written_bytes=SECTOR_BYTES * fields[6],
         discarded_bytes=SECTOR_BYTES * fields.get(13, 0),
+        reads=fields[0],
+        writes=fields[4],
     )

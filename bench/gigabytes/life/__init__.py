@@ -1,0 +1,1 @@
+"""Takes one partition from empty to its split: python -m bench.gigabytes.life. Read `steps` first."""

@@ -1,0 +1,116 @@
+"""The items of the partition. Each follows from its number and its version, which a file keeps for all processes.
+
+An item's version rises only once its put is acknowledged. No two writers share an item: the numbers that divide by
+`OVERWRITTEN` belong to the steps, and the others, once they are loaded, to the clients.
+"""
+
+from __future__ import annotations
+
+import mmap
+from collections.abc import Sequence
+from hashlib import shake_128
+from itertools import product
+from pathlib import Path
+from typing import Any
+
+from bench.gigabytes.items import (
+    CONNECTIONS,
+    VALUE_BYTES,
+    WRITE_BATCH,
+    Post,
+    WrongItemsError,
+    batches,
+    each_task,
+    key_of,
+    number_of,
+)
+
+TABLE = "items"
+OVERWRITTEN = 10
+ABSENT, VERSION_MAX = 0, 255
+_WORDS = "account address balance carrier country courier deliver invoice member payment pending receipt reserve "
+_WORDS += "shipped tracking voucher"
+_PAIRS = [f"{first} {second} " for first, second in product(_WORDS.split(), repeat=2)]
+_PAIRS_IN_ITEM = VALUE_BYTES // min(map(len, _PAIRS)) + 1
+
+
+def item_of(number: int, version: int) -> dict[str, Any] | None:
+    """Return an item of 1,000 bytes with random words, which deflate to about a quarter. None if it is absent."""
+    if version == ABSENT:
+        return None
+    choices = shake_128(b"%d %d" % (number, version)).digest(_PAIRS_IN_ITEM)
+    return key_of(number) | {"data": {"S": "".join([_PAIRS[choice] for choice in choices])[:VALUE_BYTES]}}
+
+
+class VersionedItems:
+    """What the table must hold. `path` has one byte for each number that it may ever have."""
+
+    def __init__(self, path: Path) -> None:
+        with path.open("r+b") as file:
+            self._versions = mmap.mmap(file.fileno(), 0)
+
+    def __len__(self) -> int:
+        """Return how many items there are."""
+        return len(self._versions) - self._versions[:].count(ABSENT)
+
+    def absent(self, end: int) -> list[int]:
+        """Return the numbers below `end` that have not been put."""
+        return [number for number, version in enumerate(self._versions[:end]) if version == ABSENT]
+
+    def current(self, number: int) -> dict[str, Any] | None:
+        """Return the item that was last acknowledged."""
+        return item_of(number, self._versions[number])
+
+    def next(self, number: int) -> dict[str, Any] | None:
+        """Return the item that the next put of this number writes."""
+        return item_of(number, self._next_version(number))
+
+    def acknowledge(self, number: int) -> None:
+        """Note that the next item has been put."""
+        self._versions[number] = self._next_version(number)
+
+    async def put_all(self, endpoint: str, numbers: Sequence[int]) -> None:
+        """Put the next version of these items, in batches."""
+
+        async def put(post: Post, batch: Sequence[int]) -> None:
+            puts = [{"PutRequest": {"Item": self.next(number)}} for number in batch]
+            await post("BatchWriteItem", {"RequestItems": {TABLE: puts}})
+            for number in batch:
+                self.acknowledge(number)
+
+        await each_task(endpoint, batches(numbers, WRITE_BATCH), put)
+
+    async def check(self, endpoint: str, *, was_interrupted: bool = False) -> None:
+        """Compare every item of a strong scan with its seed. Raises WrongItemsError.
+
+        After an interruption, a put may have been applied without being acknowledged here.
+        """
+        count = 0
+
+        async def scan(post: Post, segment: int) -> None:
+            nonlocal count
+            body = {"TableName": TABLE, "ConsistentRead": True, "Segment": segment, "TotalSegments": CONNECTIONS}
+            while True:
+                page = await post("Scan", body)
+                for item in page["Items"]:
+                    self._compare(item, was_interrupted)
+                count += len(page["Items"])
+                if "LastEvaluatedKey" not in page:
+                    return
+                body["ExclusiveStartKey"] = page["LastEvaluatedKey"]
+
+        await each_task(endpoint, range(CONNECTIONS), scan)
+        if count != len(self):
+            raise WrongItemsError(f"{TABLE} has {count:,} items instead of {len(self):,}.")
+
+    def _compare(self, item: dict[str, Any], was_interrupted: bool) -> None:
+        number = number_of(item)
+        if number >= len(self._versions):
+            raise WrongItemsError(f"{TABLE} has an item that was never put: {item['pk']}.")
+        if item != self.current(number):
+            if not was_interrupted or item != self.next(number):
+                raise WrongItemsError(f"Item {number} of {TABLE} is wrong.")
+            self.acknowledge(number)
+
+    def _next_version(self, number: int) -> int:
+        return self._versions[number] % VERSION_MAX + 1

@@ -1,0 +1,197 @@
+"""The steps of a partition's life, and what is recorded of each."""
+
+from __future__ import annotations
+
+import re
+import sys
+import threading
+import time
+from argparse import Namespace
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+from pathlib import Path
+from urllib.request import urlopen
+
+import uvloop
+
+from bench.gigabytes.cluster import Cluster, wait_until
+from bench.gigabytes.items import ITEM_BYTES
+from bench.gigabytes.life.clients import clients
+from bench.gigabytes.life.items import OVERWRITTEN, TABLE, VersionedItems
+from bench.gigabytes.life.records import StepRecord
+from bench.gigabytes.steps import back_up, wait_for_first_replica
+from bench.gigabytes.usage import NODE, ROLES, disk_bytes, run_file
+from bench.harness.calls import call, prepare
+from bench.harness.devices import read_device
+from bench.pairs import ROOT
+from trizone.toolkit.client.status_model import PartitionStatus
+
+STEPS = ("load", "overwrite", "serve", "kill", "rebuild", "scrub", "backup", "split")
+LOADED, GROWN = 0.95, 1.01
+"""The partition's items after the load, and at its split, as shares of `partition_bytes`."""
+SETTINGS = ("partitions_per_table=1", "split_interval=86400")
+"""The second keeps the load from splitting the partition for its heat, and from moving its leader."""
+QUICK_SCRUB = ("scrub_interval=20",)
+"""The scrub then runs at its rate limit."""
+SETTLE_S = 45.0
+"""After a start, any replica may win the election, and hands over to the preferred leader within this time."""
+DISK_INTERVAL_S = 1.0
+PASSING_FOLDERS = ("snapshots", "partitions.staged")
+"""What a node has only during a compaction, a rebuild or a split."""
+
+
+class Life:
+    """One cluster in `folder`, whose only table has one partition that splits at `partition_bytes`."""
+
+    def __init__(self, folder: Path, partition_bytes: int, options: Namespace) -> None:
+        self._options = options
+        self._loaded = int(LOADED * partition_bytes / ITEM_BYTES)
+        self._grown = int(GROWN * partition_bytes / ITEM_BYTES)
+        self._versions = folder / "versions"
+        if not self._versions.exists():
+            self._versions.write_bytes(bytes(self._grown))
+        self._items = VersionedItems(self._versions)
+        settings = [*SETTINGS, f"partition_bytes={partition_bytes}", *options.set]
+        self._cluster = Cluster(folder / "data", ROOT, settings)
+        self._extra_settings: tuple[str, ...] = ()
+
+    @contextmanager
+    def running(self) -> Iterator[None]:
+        """Run the cluster, and learn what became of the puts of an interrupted run."""
+        cluster = self._cluster
+        try:
+            with cluster.meter.sampling():
+                cluster.start()
+                if TABLE in call(cluster.endpoint, "ListTables", {})["TableNames"]:
+                    self._settle()
+                    uvloop.run(self._items.check(cluster.endpoint, was_interrupted=True))
+                else:
+                    prepare(cluster.endpoint, TABLE)
+                yield
+        finally:
+            cluster.kill()
+
+    def run(self, name: str) -> StepRecord:
+        """Measure one step beside the clients, and then check all items. Raises WrongItemsError."""
+        cluster, meter = self._cluster, self._cluster.meter
+        self._use_settings(QUICK_SCRUB if name == "scrub" else ())
+        share = 1.0 if name == "serve" else self._options.beside
+        epochs = {each.partition: each.epoch for each in self._partitions()}
+        with clients(cluster.data, self._versions, self._loaded, share) as served, self._watching_disks() as disks:
+            meter.take_peaks()
+            used_before, device_before, began = meter.totals(), read_device(cluster.data), time.monotonic()
+            getattr(self, f"_{name}")()
+            seconds, device = time.monotonic() - began, read_device(cluster.data)
+            used, peaks = meter.totals() - used_before, meter.take_peaks()
+        status = cluster.client.status()
+        every = (*status.partitions, *status.sealed_partitions)
+        elections = sum(each.epoch - epochs[each.partition] for each in every if each.partition in epochs)
+        if name == "kill":
+            self._settle()
+        uvloop.run(self._items.check(cluster.endpoint))
+        return StepRecord(
+            item_bytes=len(self._items) * ITEM_BYTES,
+            seconds=seconds,
+            cpu_seconds=sum(used[role, "cpu"] for role in ROLES),
+            heap_bytes=peaks[NODE, "heap"],
+            disk_bytes=max(total for total, _ in disks),
+            lasting_disk_bytes=max(lasting for _, lasting in disks),
+            disk_reads=device.reads - device_before.reads if device and device_before else 0,
+            disk_writes=device.writes - device_before.writes if device and device_before else 0,
+            gets_per_second=len(served.gets.latencies) / served.gets.seconds,
+            puts_per_second=len(served.puts.latencies) / served.puts.seconds,
+            get_p99_seconds=served.gets.percentile(0.99),
+            put_p99_seconds=served.puts.percentile(0.99),
+            reconnections=served.gets.errors + served.puts.errors,
+            elections=elections,
+        )
+
+    def _load(self) -> None:
+        uvloop.run(self._items.put_all(self._cluster.endpoint, self._items.absent(self._loaded)))
+
+    def _overwrite(self) -> None:
+        uvloop.run(self._items.put_all(self._cluster.endpoint, range(0, self._loaded, OVERWRITTEN)))
+
+    def _serve(self) -> None:
+        time.sleep(self._options.seconds)
+
+    def _kill(self) -> None:
+        """Kill all processes at once, and wait until all replicas work again."""
+        self._cluster.kill()
+        self._cluster.start()
+        self._wait_for_replicas()
+
+    def _rebuild(self) -> None:
+        """Empty a follower's disk, and wait until it has its replicas again."""
+        leaders = {each.leader for each in self._partitions()}
+        node = next(each for each in self._cluster.nodes if each.name not in leaders)
+        self._cluster.lose_disk(node)
+        wait_for_first_replica(node)
+        self._wait_for_replicas()
+
+    def _scrub(self) -> None:
+        """Wait until each node has checked as many rows as there are items."""
+        count, before = len(self._items), self._scrubbed_rows()
+        wait_until(lambda: all(rows - before[node] >= count for node, rows in self._scrubbed_rows().items()), "a scrub")
+
+    def _backup(self) -> None:
+        back_up(self._cluster.endpoint, TABLE)
+
+    def _split(self) -> None:
+        """Add items until the partition is full, and wait until its children work."""
+        uvloop.run(self._items.put_all(self._cluster.endpoint, self._items.absent(self._grown)))
+        wait_until(lambda: len(self._partitions()) > 1, "the split")
+        self._wait_for_replicas()
+
+    def _partitions(self) -> list[PartitionStatus]:
+        return [each for each in self._cluster.partitions() if each.table == TABLE]
+
+    def _wait_for_replicas(self) -> None:
+        wait_until(self._cluster.catching_up(), "all replicas")
+
+    def _use_settings(self, extra: tuple[str, ...]) -> None:
+        """Restart the cluster, unless it runs with these further settings."""
+        if extra != self._extra_settings:
+            self._extra_settings = extra
+            self._cluster.stop()
+            self._cluster.start(extra)
+            self._settle()
+
+    def _settle(self) -> None:
+        """Wait until a start's elections and hand-overs are over, so that they count for no step."""
+        self._wait_for_replicas()
+        time.sleep(self._options.settle_seconds)
+
+    def _scrubbed_rows(self) -> dict[str, float]:
+        rows = {}
+        for process in run_file(self._cluster.data)["processes"]:
+            if process["role"] == NODE:
+                with urlopen(f"http://{process['metrics']}/metrics", timeout=60) as page:
+                    found = re.search(rb"(?m)^trizone_storagenode_scrub_rows_checked_total (\S+)$", page.read())
+                rows[process["name"]] = float(found[1]) if found else sys.exit("A node has no metric of its scrub.")
+        return rows
+
+    @contextmanager
+    def _watching_disks(self) -> Iterator[list[tuple[int, int]]]:
+        """Collect the nodes' bytes without the trash: in all, and without the `PASSING_FOLDERS`."""
+        samples: list[tuple[int, int]] = []
+        stop = threading.Event()
+
+        def sample() -> None:
+            with suppress(FileNotFoundError):  # a node's folder is being emptied
+                for sizes in map(disk_bytes, self._cluster.nodes):
+                    total = sizes.total() - sizes["trash"]
+                    samples.append((total, total - sum(sizes[name] for name in PASSING_FOLDERS)))
+
+        def repeat() -> None:
+            while not stop.wait(DISK_INTERVAL_S):
+                sample()
+
+        thread = threading.Thread(target=repeat)
+        thread.start()
+        try:
+            yield samples
+        finally:
+            stop.set()
+            thread.join()
+        sample()
