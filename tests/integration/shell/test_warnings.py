@@ -44,6 +44,8 @@ def test_the_option_stops_the_script_and_keeps_the_item(cluster):
     assert "Line 3: The statement was not run" in ended.stderr
     assert count(cluster, "kept") == 1
     assert "Did you mean id?" in run(cluster, "SELECT * FROM kept WHERE ID = 'a'").stderr
+    guarded = run(cluster, "DELETE FROM kept WHERE id = 'a' AND Stage <> 'SHIPPED'", "--fail-on-warning")
+    assert ("Did you mean stage?" in guarded.stderr, count(cluster, "kept")) == (True, 1)
     failed = run(cluster, "UPDATE kept SET name = \"Ada\" WHERE id = 'a'")
     assert (failed.returncode, "write 'Ada'" in failed.stderr) == (1, True)
 

@@ -49,14 +49,31 @@ class StatementNames:
         """The table that the statement names, or ""."""
         return next((unquoted(_first_name(source)) for source in self._of_kinds({"source"})), "")
 
+    @property
+    def guarding(self) -> set[str]:
+        """The attributes on which the condition of a write depends."""
+        return {unquoted(_first_name(node)) for node in self._guards() if node.data == "path"}
+
     def suspects(self, keys: Collection[str], known: Collection[str] = ()) -> list[Suspect]:
         """Return each suspect once, given the key attributes of the table and its indexes, and other attributes."""
         meant = {*keys, *known, *self._tested_for_existence()}
-        found = {each.name: each for each in (*self._misspelled_keys(keys), *self._names_as_values(meant))}
+        candidates = (*self._misspelled_guards(known), *self._misspelled_keys(keys), *self._names_as_values(meant))
+        found = {each.name: each for each in candidates}
         return [each for each in found.values() if each.name not in meant]
 
     def _of_kinds(self, kinds: Collection[str]) -> Iterator[_Node]:
         return (node for node in self._nodes if node.data in kinds)
+
+    def _guards(self) -> list[_Node]:
+        """Return all parts of the statement's condition, if it is a write."""
+        conditions = self._of_kinds({"where"}) if any(self._of_kinds(_WRITES)) else ()
+        return [node for where in conditions for node in where.iter_subtrees()]
+
+    def _misspelled_guards(self, known: Collection[str]) -> Iterator[Suspect]:
+        by_folded = {name.casefold(): name for name in known}
+        for name in sorted(self.guarding):
+            if meant := by_folded.get(name.casefold()):
+                yield Suspect(name, f"Names are case-sensitive, and {name} was not found. Did you mean {meant}?")
 
     def _misspelled_keys(self, keys: Collection[str]) -> Iterator[Suspect]:
         by_folded = {key.casefold(): key for key in keys}
@@ -69,8 +86,7 @@ class StatementNames:
 
     def _names_as_values(self, meant: Collection[str]) -> Iterator[Suspect]:
         """Yield the double-quoted names where a value is expected. In a write's condition, bare ones count too."""
-        conditions = self._of_kinds({"where"}) if any(self._of_kinds(_WRITES)) else ()
-        guards = {id(node) for where in conditions for node in where.iter_subtrees()}
+        guards = set(map(id, self._guards()))
         for node in self._nodes:
             for token in filter(None, map(_lone_name, _values_of(node, meant))):
                 name = unquoted(token)

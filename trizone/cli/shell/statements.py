@@ -54,13 +54,14 @@ class Execution:
         self._retried: set[str] = set()
 
     def warnings(self) -> list[str]:
-        """Return a sentence on each likely mistake. Items are read only while they could clear a name of suspicion."""
+        """Return a sentence on each likely mistake. Items are read only for names that are not yet known."""
         statement = StatementNames(self._text)
         if not (table := statement.table):
             return []
         keys = self._names.recent_keys(table)
         suspects = partial(statement.suspects, keys)
-        if suspects(self._names.learned(table)) and (key := self._written_key()):
+        known = self._names.learned(table)
+        if (suspects(known) or statement.guarding.difference(keys, known)) and (key := self._written_key()):
             self._names.learn_item(table, key)
         if doubtful := suspects(self._names.learned(table)):
             self._names.look_for(table, {each.name for each in doubtful})

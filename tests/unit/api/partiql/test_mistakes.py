@@ -71,10 +71,11 @@ def test_a_name_for_a_value_in_a_write(text):
         ("SELECT * FROM t WHERE PK = 'p' ORDER BY sk", "sk", "SK"),
         ("SELECT * FROM t.by_kind WHERE KIND = 'k'", "KIND", "kind"),
         (f"UPDATE t SET Kind = 'k' WHERE {ITEM}", "Kind", "kind"),
+        (f"DELETE FROM t WHERE {ITEM} AND Stage <> 'SHIPPED'", "Stage", "stage"),
         ("INSERT INTO t VALUE {'PK': 'p', 'SK': 's', 'Kind': 'k'}", "Kind", "kind"),
     ],
 )
-def test_a_key_in_the_wrong_case(text, name, key):
+def test_a_key_or_a_guard_in_the_wrong_case(text, name, key):
     [suspect] = suspects(text)
     assert suspect.name == name
     assert suspect.warning.endswith(f"Did you mean {key}?")
