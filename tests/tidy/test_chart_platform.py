@@ -175,6 +175,11 @@ def test_ids_change_one_by_one_also_in_a_parent_and_with_old_values(with_old_val
     assert ids_in(render(with_old_values, values)) == {ids}
 
 
+def test_a_pod_of_root_does_not_demand_another_user():
+    pods = pod_templates(render(CHART, GITOPS | {"podSecurityContext": {"runAsUser": 0}})).values()
+    assert {pod["spec"]["securityContext"]["runAsNonRoot"] for pod in pods} == {False}
+
+
 def test_labels_and_annotations_reach_everything_and_change_nothing_of_the_charts():
     values = GITOPS | {"secrets": NEW["secrets"], "podAnnotations": {"sidecar": "yes"}}
     taken = dict.fromkeys((INSTANCE, "app.kubernetes.io/name", "app.kubernetes.io/component", "trizone/zone"), "x")

@@ -20,7 +20,7 @@ The defaults are here, because `--reuse-values` from 0.6.0 would leave out those
 */}}
 {{- define "trizone.podSecurity" -}}
 {{- $context := dict
-  "runAsNonRoot" true
+  "runAsNonRoot" (ne (get (.podSecurityContext | default dict) "runAsUser" | toString) "0")
   "runAsUser" 10001
   "runAsGroup" 10001
   "fsGroup" 10001
