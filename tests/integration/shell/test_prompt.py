@@ -137,7 +137,8 @@ def test_the_demo_leaves_nothing_however_it_ends(end):
 @pytest.mark.rotating
 @pytest.mark.parametrize("path", ["README.md", "docs/using/sql.md"])
 def test_the_pages_transcripts_are_real(path):
-    transcript = "".join(block for block in blocks(page(path), "text") if block.startswith("trizone> "))
+    sessions = [block for block in blocks(page(path), "text") if block.startswith("trizone> ")]
+    transcript = "".join(block for block in sessions if "Type yes" not in block)  # test_warnings.py answers that one
     steps = re.findall(r"^trizone> (.*)\n((?:(?!trizone> ).*\n)*)", transcript, re.MULTILINE)
     assert steps
     with in_terminal(trizone_command("demo"), rows=50) as terminal:
