@@ -66,8 +66,7 @@ def clients(data: Path, versions: Path, loaded: int, share: float) -> Iterator[S
 
 def _serve_until_told(pipe: Connection, data: Path, versions: Path, loaded: int, share: float) -> None:
     async def serve() -> Served:
-        told = asyncio.Event()
-        asyncio.get_running_loop().add_reader(pipe.fileno(), told.set)
+        told = asyncio.ensure_future(asyncio.to_thread(pipe.poll, None))
         traffic, began = _Traffic(data, VersionedItems(versions), loaded, told), time.monotonic()
         interval_s = CLIENTS / (share * (GETS_PER_SECOND + PUTS_PER_SECOND))
         pipe.send(None)
@@ -82,7 +81,7 @@ def _serve_until_told(pipe: Connection, data: Path, versions: Path, loaded: int,
 class _Traffic:
     """Each client has its own items, and repeats a request until it is answered."""
 
-    def __init__(self, data: Path, items: VersionedItems, loaded: int, told: asyncio.Event) -> None:
+    def __init__(self, data: Path, items: VersionedItems, loaded: int, told: asyncio.Future[bool]) -> None:
         self.served = Served()
         self._data = data
         self._items = items
@@ -108,7 +107,7 @@ class _Traffic:
         chance, own = random.Random(), range(client, self._loaded, CLIENTS)
         due = time.monotonic() + interval_s * client / CLIENTS
         for turn in count(client):
-            if self._told.is_set():
+            if self._told.done():
                 return
             while (number := chance.choice(own)) % OVERWRITTEN == 0:
                 pass
