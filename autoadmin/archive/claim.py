@@ -101,6 +101,7 @@ class FolderClaim:
         self._step = 0
         self._numbers = itertools.count()
         self._stored_claims: list[str] = []  # the names in `claims/` at the last listing
+        self._unconfirmed: set[str] = set()  # own names in `claims/`, whose uploads may have missed the real folder
         self._renewed_at = (0, 0)  # the catalog's epoch and version right after the last claim or renewal
         self._marker = _CoalescedWork(self._find_marker, clock)
         self._claims = _CoalescedWork(self._compare_claims, clock)
@@ -231,8 +232,10 @@ class FolderClaim:
         """
         if self.has_histories:
             own = names.object_name(self._name, next(self._numbers), step)
+            self._unconfirmed.add(own)
             await self.store.put(f"{self._prefix}claims/{own}", b"")
             await self.check(fresh=True)
+            self._unconfirmed.clear()
             self._step = step
             for name in [name for name in self._stored_claims if name < own]:
                 await self.store.delete(f"{self._prefix}claims/{name}")
@@ -252,13 +255,17 @@ class FolderClaim:
     async def _find_marker(self) -> None:
         """Raise StoreUnavailableError if the marker is missing.
 
-        If stored claims identify the folder, write it again.
+        If stored claims identify the folder, write it again. An unconfirmed one identifies nothing, since it may have
+        gone to an empty mount point. It is deleted there, so that it misleads no later leader or command.
         """
         marker = f"{self._prefix}marker"
         try:
             await self.store.get(marker)
         except NoSuchKeyError:
-            if not await names_in(self.store, f"{self._prefix}claims/", names.OBJECT):
+            stored = await names_in(self.store, f"{self._prefix}claims/", names.OBJECT)
+            if self._unconfirmed.issuperset(stored):
+                for name in stored:
+                    await self.store.delete(f"{self._prefix}claims/{name}")
                 raise StoreUnavailableError(
                     f"The archive lacks {marker}: check the setting archive and its mount, and copy the "
                     "contents if you moved it. To start again without them, create that file"

@@ -8,7 +8,7 @@ from types import SimpleNamespace
 import pytest
 from msgspec.structs import replace
 
-from tests.simulation.archive.stories import advance
+from tests.simulation.archive.stories import advance, watch
 from tests.simulation.checkers.restores import recovery_request, table_request
 from tests.simulation.faults.splits import order_split
 from tests.simulation.harness.client import SimulatedClient
@@ -292,6 +292,30 @@ def test_a_new_leader_does_not_take_an_empty_mount_point_for_the_archive():
         assert [await world.restored(before), await world.restored(await world.moment())] == ["a", "ab"]
 
     run(story, auto_admins=3)
+
+
+@pytest.mark.parametrize("upload", ["a new leader's claim", "a renewal"])
+def test_a_claim_that_lands_on_an_empty_mount_point_does_not_make_it_the_archive(upload):
+    async def story(world):
+        async def unmount(key):
+            if "/claims/" in key and not unmounted:
+                unmounted.append(key)
+                world.store.objects = {}
+
+        await world.put("a")
+        before, mounted, unmounted = await world.moment(), world.store.objects, []
+        watch(world.store, "put", unmount)
+        if upload == "a renewal":
+            await world.call("CreateTable", **table_request("other"))
+        else:
+            await world.restart_admin(world.store)
+        await world.put("b")
+        assert await until(lambda: unmounted and "marker" in str(world.admin.archive.status()), step=0.1)
+        assert [key for key in world.store.objects if "/claims/" in key or key.endswith("marker")] == []
+        world.store.objects = mounted
+        assert [await world.restored(before), await world.restored(await world.moment())] == ["a", "ab"]
+
+    run(story)
 
 
 def test_a_router_with_another_folder_shows_in_the_status():
