@@ -17,21 +17,23 @@ LMDB's own reads ever find a row damaged, and what the sweep accepts is what the
 from __future__ import annotations
 
 import heapq
-from bisect import bisect_left, bisect_right, insort
+import math
+from bisect import bisect_left, insort
 from collections.abc import Callable, Iterable, Iterator
 from enum import Enum, auto
 from itertools import islice
 from typing import Final, TypeAlias
 
 from trizone.cluster.runtime.lmdb_pages import FileState
+from trizone.storagenode.storage.integrity.packed_keys import PackedKeys
 from trizone.storagenode.storage.integrity.page_sweep import PageSweep, ReadPages
 from trizone.storagenode.storage.integrity.tree_pages import LargeValue, leaf_rows, next_leaves, overflow_value
 from trizone.storagenode.storage.paging.lookups import BranchRun, PageRun, RowLookup, RowRange, StorePages
 from trizone.storagenode.storage.row_sums import ALL, SLICE_BYTES_MAX, KeyRange, RowCheck, RowWalk
 
-MEMORY_BYTES_MAX: Final = 128 << 20
-"""The bound on the leaves of one pass, which then has about 4 GB of them, and again on the large values that wait."""
-LEAF_BYTES, VALUE_BYTES = 80, 300
+MEMORY_BYTES_MAX: Final = 64 << 20
+"""The bound on the leaves of one pass, which then has about 4 GB of them. Large values that wait get twice as much."""
+LEAF_BYTES, VALUE_BYTES = 24, 280
 """The memory for each of them, besides its key."""
 DENSE_LEAVES, DENSE_SHARE = 4096, 0.75
 """A pass ends early if so many leaves fill this share of their windows, as in a store that was written in order."""
@@ -122,7 +124,7 @@ class _Pass:
     def __init__(self, low: bytes, page_bytes: int) -> None:
         self.is_planned = False
         self._page_bytes = page_bytes
-        self._bounds = [low]  # leaf n has the keys from bound n to bound n + 1
+        self._bounds = PackedKeys(low)  # leaf n has the keys from bound n to bound n + 1
         self._checked, self._written = bytearray(), bytearray()  # a flag for each leaf
         self._leaves, self._leaves_bytes = PageSweep(page_bytes), 0
         self._values, self._values_bytes = PageSweep(page_bytes), 0
@@ -133,12 +135,12 @@ class _Pass:
     @property
     def high(self) -> bytes:
         """The end of the keys that are planned."""
-        return self._bounds[-1]
+        return self._bounds.last
 
     @property
     def next_sweep(self) -> PageSweep:
         """The leaves, until they are done or too many large values wait. It is empty once both are done."""
-        return self._values if not self._leaves or self._values_bytes > MEMORY_BYTES_MAX else self._leaves
+        return self._values if not self._leaves or self._values_bytes > 2 * MEMORY_BYTES_MAX else self._leaves
 
     def add_leaf(self, number: int, high: bytes, state: FileState) -> None:
         """Plan the page that has the next keys, up to `high`."""
@@ -147,7 +149,13 @@ class _Pass:
         self._leaves_bytes += LEAF_BYTES + len(high)
         # Scattered leaves become dense too once most are planned, and another pass would read the whole file again.
         is_dense = DENSE_LEAVES <= len(self._checked) <= state.rows.leaves // 2 and self._leaves.density >= DENSE_SHARE
-        self.is_planned = high == ALL[1] or is_dense or self._leaves_bytes > MEMORY_BYTES_MAX
+        self.is_planned = high == ALL[1] or is_dense or self._has_its_share(state.rows.leaves)
+
+    def _has_its_share(self, leaves: int) -> bool:
+        """Return whether this pass is full. A store that needs several divides its leaves evenly between them."""
+        planned = len(self._checked)
+        passes = math.ceil(leaves * self._leaves_bytes / planned / MEMORY_BYTES_MAX)
+        return self._leaves_bytes > MEMORY_BYTES_MAX or (passes > 1 and planned > leaves / passes)
 
     def leave_rest(self) -> None:
         """Make one gap of all keys that are not planned yet."""
@@ -161,7 +169,7 @@ class _Pass:
 
     def note_write(self, key: bytes) -> bool:
         """Return whether a row that was written is checked already. If not, the sweep will leave it out."""
-        leaf = bisect_right(self._bounds, key) - 1
+        leaf = self._bounds.floor(key)
         if leaf >= len(self._checked):
             return False
         if not self._checked[leaf]:
@@ -213,7 +221,7 @@ class _Pass:
         yield self.high, self.high
 
     def _unchecked_leaves(self, low: bytes) -> Iterator[KeyRange]:
-        stop = bisect_right(self._bounds, low) - 1
+        stop = self._bounds.floor(low)
         while (start := self._checked.find(False, stop)) >= 0:
             if (stop := self._checked.find(True, start)) < 0:
                 stop = len(self._checked)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import heapq
 from array import array
+from bisect import bisect_right
 from collections.abc import Callable, Iterator
 from typing import Final, TypeAlias
 
@@ -17,7 +18,7 @@ ReadPages: TypeAlias = Callable[[range], bytes]
 
 
 class PageSweep:
-    """Runs of pages that are to be read, numbered from 0 as they are added. It keeps 30 bytes for each.
+    """Runs of pages that are to be read, numbered from 0 as they are added. It keeps about 15 bytes for each.
 
     The file is divided into *windows* of `WINDOW_BYTES`. A run belongs to the window in which it begins.
     """
@@ -25,8 +26,9 @@ class PageSweep:
     def __init__(self, page_bytes: int) -> None:
         self._page_bytes = page_bytes
         self._window_pages = max(1, WINDOW_BYTES // page_bytes)
-        self._starts, self._stops = array("Q"), array("Q")
+        self._starts, self._stops = array("H"), array("H")  # in pages, from the start of the run's window
         self._states: list[FileState] = []
+        self._first_runs: list[int] = []  # of each of the states, which many runs share
         self._runs: dict[int, array[int]] = {}  # by window
         self._windows: list[int] = []  # a heap
 
@@ -40,14 +42,16 @@ class PageSweep:
 
     def add(self, first_page: int, pages: int, state: FileState) -> None:
         """Add a run that belongs to this state of the file."""
-        window = first_page // self._window_pages
+        window, start = divmod(first_page, self._window_pages)
         if (runs := self._runs.get(window)) is None:
             runs = self._runs[window] = array("I")
             heapq.heappush(self._windows, window)
+        if not self._states or state is not self._states[-1]:
+            self._states.append(state)
+            self._first_runs.append(len(self._starts))
         runs.append(len(self._starts))
-        self._starts.append(first_page)
-        self._stops.append(first_page + pages)
-        self._states.append(state)
+        self._starts.append(start)
+        self._stops.append(start + pages)
 
     def next_reads(self, windows: int) -> list[range]:
         """Return the pages that `take` will read for so many windows."""
@@ -61,15 +65,15 @@ class PageSweep:
         """
         for _ in range(min(windows, len(self._windows))):
             span = self._span(window := self._windows[0])
-            data, runs = read(span), self._runs[window]
+            data, runs, base = read(span), self._runs[window], window * self._window_pages
             while runs:
                 run = runs.pop()
                 if not runs:
                     del self._runs[heapq.heappop(self._windows)]
-                start, stop = self._starts[run] - span.start, self._stops[run] - span.start
-                content = data[start * self._page_bytes : stop * self._page_bytes]
-                yield run, self._starts[run], self._states[run], content
+                start, stop = base + self._starts[run], base + self._stops[run]
+                content = data[(start - span.start) * self._page_bytes : (stop - span.start) * self._page_bytes]
+                yield run, start, self._states[bisect_right(self._first_runs, run) - 1], content
 
     def _span(self, window: int) -> range:
-        runs = self._runs[window]
-        return range(min(map(self._starts.__getitem__, runs)), max(map(self._stops.__getitem__, runs)))
+        runs, base = self._runs[window], window * self._window_pages
+        return range(base + min(map(self._starts.__getitem__, runs)), base + max(map(self._stops.__getitem__, runs)))

@@ -2,9 +2,12 @@
 
 import os
 import struct
+import tracemalloc
+from bisect import bisect_right
 from collections import Counter
 from contextlib import closing
 from random import Random
+from types import SimpleNamespace
 
 import pytest
 
@@ -16,6 +19,7 @@ from trizone.storagenode.core.store_errors import DAMAGE, StoreBroken
 from trizone.storagenode.storage import layout, lmdb_walks
 from trizone.storagenode.storage.integrity import file_walk, page_sweep
 from trizone.storagenode.storage.integrity.file_walk import WalkStage
+from trizone.storagenode.storage.integrity.packed_keys import PackedKeys
 from trizone.storagenode.storage.integrity.verification import require_intact
 from trizone.storagenode.storage.lmdb_store import LmdbStore
 from trizone.storagenode.storage.row_sums import ALL, sum_of
@@ -88,6 +92,35 @@ def test_a_store_at_rest_is_read_without_lmdb_and_in_large_pieces(store, monkeyp
     assert (by_stage[WalkStage.SWEEP], by_stage[WalkStage.GAPS]) == (len(list(store.rows(*ALL))), 0)
     windows = -(-store.space().file // page_sweep.WINDOW_BYTES)
     assert len([size for size in reads if size > 4096]) <= 2 * windows  # for the leaves, and for the large values
+
+
+@pytest.mark.parametrize("count", [1, 32, 33, 200])
+def test_packed_keys_answer_as_a_list_does(count):
+    random = Random(count)
+    keys = sorted(b"b" + bytes(random.choices(b"ab", k=random.randrange(8))) for _ in range(count))  # some are equal
+    packed = PackedKeys(keys[0])
+    for key in keys[1:]:
+        packed.append(key)
+    assert ([packed[number] for number in range(len(packed))], packed.last) == (keys, keys[-1])
+    for key in (b"", b"c", *keys, *(key + b"\0" for key in keys)):
+        assert packed.floor(key) == bisect_right(keys, key) - 1
+
+
+def test_a_plan_keeps_its_bound_and_divides_the_leaves_evenly(monkeypatch):
+    monkeypatch.setattr(file_walk, "MEMORY_BYTES_MAX", bound := 1 << 20)
+    random, state = Random(1), SimpleNamespace(rows=SimpleNamespace(leaves=20_000))
+    pages, planned = random.sample(range(state.rows.leaves), state.rows.leaves), 0
+    tracemalloc.start()
+    try:
+        plan = file_walk._Pass(b"", 4096)
+        while not plan.is_planned:
+            plan.add_leaf(pages[planned], planned.to_bytes(40, "big"), state)
+            planned += 1
+        used, _ = tracemalloc.get_traced_memory()
+    finally:
+        tracemalloc.stop()
+    assert planned == state.rows.leaves // 2 + 1
+    assert used < 0.7 * bound
 
 
 def test_no_page_is_reused_while_a_slice_may_be_reading_it(store, tmp_path):
