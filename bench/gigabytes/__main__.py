@@ -7,13 +7,13 @@ from __future__ import annotations
 
 import argparse
 import shutil
-import sys
 import tempfile
 from collections.abc import Collection, Sequence
 from pathlib import Path
 
 from bench.gigabytes.cluster import Cluster
-from bench.gigabytes.items import ITEM_BYTES, WrongItemsError
+from bench.gigabytes.items import ITEM_BYTES
+from bench.gigabytes.program import run_program
 from bench.gigabytes.ratios import Figures, ratios
 from bench.gigabytes.steps import NEEDS, STEPS, Steps
 from bench.harness.server import exiting_on_sigterm
@@ -89,9 +89,4 @@ def main(arguments: Sequence[str] | None = None) -> int:
 
 
 if __name__ == "__main__":
-    try:
-        sys.exit(main())
-    except (WrongItemsError, ConnectionError) as error:
-        sys.exit(str(error))
-    except KeyboardInterrupt:
-        sys.exit(130)
+    run_program(main)

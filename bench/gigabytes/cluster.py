@@ -16,12 +16,12 @@ from bench.harness.server import running_cluster
 from trizone.toolkit.client import connect
 from trizone.toolkit.client.status_model import PartitionStatus
 
-DEADLINE_S = 3_600.0
+DEADLINE_S = 4 * 3_600.0
 POLL_S = 0.1
 
 
 def wait_until(condition: Callable[[], object], what: str) -> None:
-    """Poll until the condition holds, less often as time passes, so that polling costs little. Exit after an hour."""
+    """Poll until the condition holds, less often as time passes, so that it costs little. Exit if it never does."""
     began = time.monotonic()
     while not condition():
         if (waited := time.monotonic() - began) > DEADLINE_S:

@@ -7,11 +7,12 @@ import os
 import threading
 from collections import Counter
 from collections.abc import Iterator
-from contextlib import contextmanager, suppress
+from contextlib import AbstractContextManager, suppress
 from pathlib import Path
 from typing import Any
 
 from bench.harness.devices import read_device
+from bench.harness.sampling import sampling
 from bench.harness.server import cpu_seconds, major_faults
 
 SAMPLE_INTERVAL_S = 0.25
@@ -60,22 +61,9 @@ class Meter:
         self._counters: dict[tuple[str, int], dict[str, float]] = {}
         self._peaks: dict[tuple[str, str], float] = {}
 
-    @contextmanager
-    def sampling(self) -> Iterator[None]:
+    def sampling(self) -> AbstractContextManager[None]:
         """Sample in the background, to see peaks and the last counters of processes that end."""
-        stop = threading.Event()
-
-        def repeat() -> None:
-            while not stop.wait(SAMPLE_INTERVAL_S):
-                self._sample()
-
-        thread = threading.Thread(target=repeat)
-        thread.start()
-        try:
-            yield
-        finally:
-            stop.set()
-            thread.join()
+        return sampling(self._sample, SAMPLE_INTERVAL_S)
 
     def totals(self) -> Counter[Any]:
         """Return the sums so far by (role, counter).

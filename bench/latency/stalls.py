@@ -5,7 +5,6 @@ A stall is the disk's own if little was written or discarded. Otherwise it is ou
 
 from __future__ import annotations
 
-import threading
 from bisect import bisect_left
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
@@ -14,6 +13,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from bench.harness.devices import DeviceReading, read_device
+from bench.harness.sampling import sampling
 
 SAMPLE_INTERVAL_S = 0.02
 STALL_S = 0.1
@@ -62,17 +62,11 @@ def watching_disk(folder: Path) -> Iterator[list[DiskStall]]:
     """Sample the folder's device during the block. Afterwards, the list has its stalls."""
     readings: list[DeviceReading] = []
     stalls: list[DiskStall] = []
-    stop = threading.Event()
 
     def sample() -> None:
-        while not stop.wait(SAMPLE_INTERVAL_S) and (reading := read_device(folder)):
+        if reading := read_device(folder):
             readings.append(reading)
 
-    thread = threading.Thread(target=sample)
-    thread.start()
-    try:
+    with sampling(sample, SAMPLE_INTERVAL_S):
         yield stalls
-    finally:
-        stop.set()
-        thread.join()
     stalls += find_stalls(readings)

@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-import threading
 import time
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 
+from bench.harness.sampling import sampling
 from bench.harness.server import anonymous_megabytes, cpu_seconds, major_faults
 from bench.servers.cluster import ServerCluster
 from bench.servers.traced_node import CAUSES, PREFIX
@@ -45,19 +45,12 @@ class NodeCounters:
         """
         before = {} if from_start else self.usage()
         found = {"heap_mb": self._heap_mb()}
-        stop = threading.Event()
 
         def sample() -> None:
-            while not stop.wait(SAMPLE_INTERVAL_S):
-                found["heap_mb"] = max(found["heap_mb"], self._heap_mb())
+            found["heap_mb"] = max(found["heap_mb"], self._heap_mb())
 
-        thread = threading.Thread(target=sample)
-        thread.start()
-        try:
+        with sampling(sample, SAMPLE_INTERVAL_S):
             yield found
-        finally:
-            stop.set()
-            thread.join()
         found |= _difference(self.usage(), before) | self.take_events()
 
     def _volume_counts(self) -> dict[str, float]:

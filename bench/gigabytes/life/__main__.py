@@ -9,15 +9,15 @@ from __future__ import annotations
 
 import argparse
 import shutil
-import sys
 from collections.abc import Sequence
 from pathlib import Path
 
 import msgspec
+from msgspec.structs import replace
 
-from bench.gigabytes.items import WrongItemsError
 from bench.gigabytes.life.records import RunRecord, limits
-from bench.gigabytes.life.steps import SETTLE_S, STEPS, Life
+from bench.gigabytes.life.steps import GROWING_STEPS, SETTLE_S, STEPS, Life
+from bench.gigabytes.program import run_program
 from bench.gigabytes.usage import disk_bytes
 from bench.harness.server import exiting_on_sigterm
 
@@ -64,7 +64,7 @@ def _open(options: argparse.Namespace, parser: argparse.ArgumentParser) -> RunRe
     if options.first:
         if missing := [name for name in STEPS[: STEPS.index(options.first)] if name not in record.steps]:
             parser.error(f"the step {missing[0]} has not run yet")
-        if "split" in record.steps or (options.first == "load" and record.steps):
+        if "split" in (*record.steps, record.begun) or (options.first == "load" and record.steps):
             parser.error("a partition is loaded and split only once: name another folder")
         record.steps = {name: record.steps[name] for name in STEPS[: STEPS.index(options.first)]}
     needed = DISK_FIXED_BYTES + DISK_PER_BYTE * record.partition_bytes - disk_bytes(folder).total()
@@ -92,9 +92,11 @@ def main(arguments: Sequence[str] | None = None) -> int:
         print(f"{name:15} {step}", flush=True)
     if left := [name for name in STEPS[: STEPS.index(options.until) + 1] if name not in record.steps]:
         life = Life(options.folder, record.partition_bytes, options)
-        with life.running():
+        with life.running(was_interrupted=bool(record.begun)):
             for name in left:
-                record.steps[name] = life.run(name)
+                is_resumed, record.begun = name == record.begun and name in GROWING_STEPS, name
+                _save(options.folder, record)
+                record.steps[name], record.begun = replace(life.run(name), is_resumed=is_resumed), ""
                 _save(options.folder, record)
                 print(f"{name:15} {record.steps[name]}", flush=True)
     found = list(limits(record.steps, smaller))
@@ -103,9 +105,4 @@ def main(arguments: Sequence[str] | None = None) -> int:
 
 
 if __name__ == "__main__":
-    try:
-        sys.exit(main())
-    except (WrongItemsError, ConnectionError) as error:
-        sys.exit(str(error))
-    except KeyboardInterrupt:
-        sys.exit(130)
+    run_program(main)

@@ -1,6 +1,7 @@
 """Clients that get and put items at a steady rate beside a step, in a process of their own, and check every answer.
 
-A request's latency counts from when it was due, so a stall shows in all the requests that it delays.
+A request's latency counts from when it was due. Clients make up for only a second of a stall, so a long one shows in
+the slowest request rather than in the percentiles.
 """
 
 from __future__ import annotations

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import re
 import sys
-import threading
 import time
 from argparse import Namespace
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
+from functools import partial
 from pathlib import Path
 from urllib.request import urlopen
 
@@ -23,21 +23,22 @@ from bench.gigabytes.steps import back_up, wait_for_first_replica
 from bench.gigabytes.usage import NODE, ROLES, disk_bytes, run_file
 from bench.harness.calls import call, prepare
 from bench.harness.devices import read_device
+from bench.harness.sampling import sampling
 from bench.pairs import ROOT
 from trizone.toolkit.client.status_model import PartitionStatus
 
 STEPS = ("load", "overwrite", "serve", "kill", "rebuild", "scrub", "backup", "split")
+GROWING_STEPS = ("load", "split")
+"""After an interruption, these do only what is left. The others begin again."""
 LOADED, GROWN = 0.95, 1.01
 """The partition's items after the load, and at its split, as shares of `partition_bytes`."""
 SETTINGS = ("partitions_per_table=1", "split_interval=86400")
 """The second keeps the load from splitting the partition for its heat, and from moving its leader."""
-QUICK_SCRUB = ("scrub_interval=20",)
-"""The scrub then runs at its rate limit."""
+QUICK_SCRUB = ("scrub_interval=20", f"scrub_bytes_per_second={128 << 20}")
+"""Beside clients, the scrub then has the rate that its default limit gives an idle node."""
 SETTLE_S = 45.0
 """After a start, any replica may win the election, and hands over to the preferred leader within this time."""
 DISK_INTERVAL_S = 1.0
-PASSING_FOLDERS = ("snapshots", "partitions.staged")
-"""What a node has only during a compaction, a rebuild or a split."""
 
 
 class Life:
@@ -56,7 +57,7 @@ class Life:
         self._extra_settings: tuple[str, ...] = ()
 
     @contextmanager
-    def running(self) -> Iterator[None]:
+    def running(self, *, was_interrupted: bool) -> Iterator[None]:
         """Run the cluster, and learn what became of the puts of an interrupted run."""
         cluster = self._cluster
         try:
@@ -64,7 +65,8 @@ class Life:
                 cluster.start()
                 if TABLE in call(cluster.endpoint, "ListTables", {})["TableNames"]:
                     self._settle()
-                    uvloop.run(self._items.check(cluster.endpoint, was_interrupted=True))
+                    if was_interrupted:
+                        uvloop.run(self._items.check(cluster.endpoint, was_interrupted=True))
                 else:
                     prepare(cluster.endpoint, TABLE)
                 yield
@@ -76,34 +78,36 @@ class Life:
         cluster, meter = self._cluster, self._cluster.meter
         self._use_settings(QUICK_SCRUB if name == "scrub" else ())
         share = 1.0 if name == "serve" else self._options.beside
-        epochs = {each.partition: each.epoch for each in self._partitions()}
+        epoch, pids = max(each.epoch for each in self._partitions()), self._pids()
+        partitions = {each.partition for each in self._partitions()}
         with clients(cluster.data, self._versions, self._loaded, share) as served, self._watching_disks() as disks:
             meter.take_peaks()
             used_before, device_before, began = meter.totals(), read_device(cluster.data), time.monotonic()
             getattr(self, f"_{name}")()
             seconds, device = time.monotonic() - began, read_device(cluster.data)
             used, peaks = meter.totals() - used_before, meter.take_peaks()
-        status = cluster.client.status()
-        every = (*status.partitions, *status.sealed_partitions)
-        elections = sum(each.epoch - epochs[each.partition] for each in every if each.partition in epochs)
         if name == "kill":
             self._settle()
         uvloop.run(self._items.check(cluster.endpoint))
+        # A child begins in the epoch after its parent's, without an election.
+        elections = max(each.epoch - epoch - (each.partition not in partitions) for each in self._partitions())
         return StepRecord(
             item_bytes=len(self._items) * ITEM_BYTES,
             seconds=seconds,
             cpu_seconds=sum(used[role, "cpu"] for role in ROLES),
             heap_bytes=peaks[NODE, "heap"],
-            disk_bytes=max(total for total, _ in disks),
-            lasting_disk_bytes=max(lasting for _, lasting in disks),
+            disk_bytes=max(disks),
             disk_reads=device.reads - device_before.reads if device and device_before else 0,
             disk_writes=device.writes - device_before.writes if device and device_before else 0,
             gets_per_second=len(served.gets.latencies) / served.gets.seconds,
             puts_per_second=len(served.puts.latencies) / served.puts.seconds,
             get_p99_seconds=served.gets.percentile(0.99),
             put_p99_seconds=served.puts.percentile(0.99),
+            slowest_seconds=max(served.gets.percentile(1), served.puts.percentile(1)),
             reconnections=served.gets.errors + served.puts.errors,
             elections=elections,
+            restarts=len(self._pids() - pids),
+            mismatches=int(sum(self._counted("scrub_mismatches").values())),
         )
 
     def _load(self) -> None:
@@ -131,8 +135,9 @@ class Life:
 
     def _scrub(self) -> None:
         """Wait until each node has checked as many rows as there are items."""
-        count, before = len(self._items), self._scrubbed_rows()
-        wait_until(lambda: all(rows - before[node] >= count for node, rows in self._scrubbed_rows().items()), "a scrub")
+        checked_rows = partial(self._counted, "scrub_rows_checked")
+        count, before = len(self._items), checked_rows()
+        wait_until(lambda: all(rows - before[node] >= count for node, rows in checked_rows().items()), "a scrub")
 
     def _backup(self) -> None:
         back_up(self._cluster.endpoint, TABLE)
@@ -162,36 +167,28 @@ class Life:
         self._wait_for_replicas()
         time.sleep(self._options.settle_seconds)
 
-    def _scrubbed_rows(self) -> dict[str, float]:
-        rows = {}
+    def _pids(self) -> set[int]:
+        return {process["pid"] for process in run_file(self._cluster.data)["processes"]}
+
+    def _counted(self, counter: str) -> dict[str, float]:
+        """Return each node's sum of this counter over its labels."""
+        sums = {}
         for process in run_file(self._cluster.data)["processes"]:
             if process["role"] == NODE:
                 with urlopen(f"http://{process['metrics']}/metrics", timeout=60) as page:
-                    found = re.search(rb"(?m)^trizone_storagenode_scrub_rows_checked_total (\S+)$", page.read())
-                rows[process["name"]] = float(found[1]) if found else sys.exit("A node has no metric of its scrub.")
-        return rows
+                    found = re.findall(rf"(?m)^trizone_storagenode_{counter}_total\S* (\S+)$", page.read().decode())
+                sums[process["name"]] = sum(map(float, found)) if found else sys.exit(f"A node lacks {counter}.")
+        return sums
 
     @contextmanager
-    def _watching_disks(self) -> Iterator[list[tuple[int, int]]]:
-        """Collect the nodes' bytes without the trash: in all, and without the `PASSING_FOLDERS`."""
-        samples: list[tuple[int, int]] = []
-        stop = threading.Event()
+    def _watching_disks(self) -> Iterator[list[int]]:
+        """Collect the nodes' bytes, without the trash."""
+        samples: list[int] = []
 
         def sample() -> None:
             with suppress(FileNotFoundError):  # a node's folder is being emptied
-                for sizes in map(disk_bytes, self._cluster.nodes):
-                    total = sizes.total() - sizes["trash"]
-                    samples.append((total, total - sum(sizes[name] for name in PASSING_FOLDERS)))
+                samples.extend(sizes.total() - sizes["trash"] for sizes in map(disk_bytes, self._cluster.nodes))
 
-        def repeat() -> None:
-            while not stop.wait(DISK_INTERVAL_S):
-                sample()
-
-        thread = threading.Thread(target=repeat)
-        thread.start()
-        try:
+        with sampling(sample, DISK_INTERVAL_S):
             yield samples
-        finally:
-            stop.set()
-            thread.join()
         sample()

@@ -1,0 +1,19 @@
+"""How the benchmarks of gigabytes end."""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Callable
+from typing import NoReturn
+
+from bench.gigabytes.items import WrongItemsError
+
+
+def run_program(main: Callable[[], int]) -> NoReturn:
+    """Exit with the code that `main` returns. Wrong items, failed requests and Ctrl-C end it without a traceback."""
+    try:
+        sys.exit(main())
+    except (WrongItemsError, ConnectionError) as error:
+        sys.exit(str(error))
+    except KeyboardInterrupt:
+        sys.exit(130)
