@@ -1,6 +1,6 @@
 """Where the bytes of a storage node's folder are, as the node tells operators. Pure.
 
-Each byte has one *kind*, and belongs to one table or to none. docs/running/disk-use.md defines the kinds.
+Each byte has one *kind*, and belongs to one table or to none. docs/running/full-disks.md defines the kinds.
 """
 
 from __future__ import annotations
