@@ -87,7 +87,7 @@ class Settings(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=
     watchdog_seconds: Annotated[int, Meta(ge=0, le=86_400)] = 30
     """A service whose event loop is blocked for this long exits with code 14; 0: never."""
     timer_scale: Annotated[float, Meta(ge=1, le=10)] = 1.0
-    """Multiplies the timers that detect failures, for [machines that are short of CPU](starved.md). Failovers take
+    """Multiplies the timers that detect failures, if [CPU is short](overload.md#too-little-cpu). Failovers take
     that much longer."""
     faults: Literal["off", "on"] = "off"
     """Whether `trizone fault` may inject faults. Give all processes the same value. `trizone up` sets "on" if its
