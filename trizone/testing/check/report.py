@@ -216,7 +216,7 @@ def _wrapped(label: str, text: str) -> list[str]:
 def json_form(
     report: CheckReport, fingerprint: Callable[[CallSite], str], kept: Sequence[KeptSite] = ()
 ) -> dict[str, Any]:
-    """Return the report file's content. docs/using/check-baselines.md describes it."""
+    """Return the report file's content. docs/using/check.md describes it."""
 
     def place_form(site: CallSite) -> dict[str, Any]:
         request = {"operation": site.operation, "table": site.table, "expression": site.expression}
