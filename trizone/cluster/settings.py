@@ -161,10 +161,11 @@ class StorageNodeSettings(Settings, frozen=True, kw_only=True, forbid_unknown_fi
     report_interval: Seconds = 1.0
     """Time between reports to auto-admin."""
     log_segment_bytes: Bytes = 64 << 20
-    """The largest size of a preallocated log file. They begin at 4 MiB, and [grow](disks.md#reserves) with the log."""
+    """The largest size of a preallocated log file. They begin at 4 MiB, and
+    [grow](full-disks.md#the-ballast-and-the-spare-segment) with the log."""
     log_bytes_max: Bytes = DEFAULT_LOG_BYTES_MAX
     """The log's size limit, above which growing writes are refused. The default [grows with the
-    data](disks.md#disk-use); any other value is fixed."""
+    data](full-disks.md#the-log-and-the-stores); any other value is fixed."""
     log_keep_seconds: Seconds = 90.0
     """The minimum age of trimmed entries, so that a retried write gets its original reply."""
     snapshot_log_bytes: Bytes = 64 << 20
