@@ -56,10 +56,13 @@ class StatementNames:
 
     def suspects(self, keys: Collection[str], known: Collection[str] = ()) -> list[Suspect]:
         """Return each suspect once, given the key attributes of the table and its indexes, and other attributes."""
-        meant = {*keys, *known, *self._tested_for_existence()}
-        candidates = (*self._misspelled_guards(known), *self._misspelled_keys(keys), *self._names_as_values(meant))
-        found = {each.name: each for each in candidates}
-        return [each for each in found.values() if each.name not in meant]
+        existing = {*keys, *known}
+        meant = {*existing, *self._tested_for_existence()}
+        # A test for existence does not excuse a guard: `Locked IS MISSING` holds for an item that has `locked`.
+        guards = [each for each in self._misspelled_guards(existing) if each.name not in existing]
+        others = (*self._misspelled_keys(keys), *self._names_as_values(meant))
+        found = (*guards, *(each for each in others if each.name not in meant))
+        return list({each.name: each for each in found}.values())
 
     def _of_kinds(self, kinds: Collection[str]) -> Iterator[_Node]:
         return (node for node in self._nodes if node.data in kinds)

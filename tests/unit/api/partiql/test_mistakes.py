@@ -72,6 +72,9 @@ def test_a_name_for_a_value_in_a_write(text):
         ("SELECT * FROM t.by_kind WHERE KIND = 'k'", "KIND", "kind"),
         (f"UPDATE t SET Kind = 'k' WHERE {ITEM}", "Kind", "kind"),
         (f"DELETE FROM t WHERE {ITEM} AND Stage <> 'SHIPPED'", "Stage", "stage"),
+        (f"DELETE FROM t WHERE {ITEM} AND Stage IS MISSING", "Stage", "stage"),
+        (f"DELETE FROM t WHERE {ITEM} AND KIND IS NOT MISSING", "KIND", "kind"),
+        (f"UPDATE t SET a = 1 WHERE {ITEM} AND attribute_not_exists(Stage)", "Stage", "stage"),
         ("INSERT INTO t VALUE {'PK': 'p', 'SK': 's', 'Kind': 'k'}", "Kind", "kind"),
     ],
 )
