@@ -9,6 +9,7 @@ from prometheus_client.registry import Collector
 
 from trizone.autoadmin.fault_controller import FaultController
 from trizone.autoadmin.service import AutoAdmin
+from trizone.cluster.catalog.acknowledgements import ACKNOWLEDGED, EVENTS
 from trizone.cluster.catalog.splits import SPLIT_CAUSES, split_summary
 from trizone.cluster.catalog.topology import PartitionState
 from trizone.cluster.wire import admin_pb2
@@ -68,7 +69,9 @@ class AutoAdminMetrics(Collector):
             )
             yield _gauge("archive_lag_seconds", "The age of the oldest change that it may lack.", archive.lag_seconds)
             yield _gauge("archive_damaged_objects", "Its objects that failed their checks.", archive.damaged)
-            yield _gauge("archive_problems", "Its problems that the status shows.", len(archive.problems))
+            acknowledged = archive.past_events.keys() & (ACKNOWLEDGED.get(topology.records, EVENTS) or ())
+            warnings = len(archive.problems) - len(acknowledged)
+            yield _gauge("archive_problems", "Its problems of which the status warns.", warnings)
             if archive.HasField("backup_age_s"):
                 yield _gauge(
                     "backup_age_seconds", "The age of the oldest table's scheduled backup.", archive.backup_age_s

@@ -6,6 +6,7 @@ import asyncio
 import json
 from contextlib import contextmanager
 from pathlib import Path
+from urllib.request import urlopen
 
 import boto3
 from msgspec.structs import replace
@@ -55,6 +56,13 @@ class Site:
 
     def client_in(self, name, region):
         return client_at(json.loads((self.folder / name / region / "run.json").read_text())["endpoint"], region)
+
+    def metrics(self, role):
+        """The page of the running cluster's only process of this role."""
+        processes = json.loads(Path(self.target[1], "run.json").read_text())["processes"]
+        (address,) = [each["metrics"] for each in processes if each["role"] == role]
+        with urlopen(f"http://{address}/metrics", timeout=30) as page:
+            return page.read().decode()
 
     def await_latest_state(self):
         """Wait until the archive has the running cluster's present tables, mappings and stacks. Return its history."""

@@ -216,9 +216,11 @@ def test_an_original_keeps_what_its_copy_deletes_and_then_needs_only_its_own_fol
         assert json.loads(site.command("status", "--json"))["archive"]["forked_from"] == shared.name
         assert "trizone cluster acknowledge rollback" in site.command("status", "--check", code=3)
         assert "no warning" in site.command("cluster", "acknowledge", "failed-job")
+        assert "\ntrizone_autoadmin_archive_problems 1.0\n" in site.metrics("autoadmin")
         assert "Acknowledged: The cluster was rolled back" in site.command("cluster", "acknowledge", "rollback")
         site.command("status", "--check", "--wait", "30")
         assert "An operator has acknowledged this." in site.command("status")
+        assert "\ntrizone_autoadmin_archive_problems 0.0\n" in site.metrics("autoadmin")
         site.verdicts("--read-data", code=0)
         shutil.rmtree(shared)
         (site.archive / f"catalogs/latest-{shared.name}").unlink()
