@@ -364,6 +364,15 @@ groups:
             {{- with printf "topk(1, deriv(trizone_storagenode_table_stored_bytes{instance=%q}[1h]) * 3600 > 0)" $labels.instance | query }};
             table {{ . | first | label "table" }} grows fastest, by {{ . | first | value | humanize }}B an hour{{ end }}
           runbook_url: '{{ or $externalLabels.runbook "docs/using/alerts.md" }}#trizonediskfillswithinaday'
+      - alert: TrizoneTableFillsDisk
+        expr: >-
+          (trizone_storagenode_blamed_tables > 0)
+          * on (instance) group_left (region, zone, name) instance:trizone:name
+        for: 1m
+        labels: { severity: page }
+        annotations:
+          summary: "{{ with $labels.region }}{{ . }}: {{ end }}A table fills the disk of {{ $labels.name }}, and its growing writes may be refused"
+          runbook_url: '{{ or $externalLabels.runbook "docs/using/alerts.md" }}#trizonetablefillsdisk'
       - alert: TrizoneWritesRefused
         expr: >-
           (trizone_storagenode_disk_short_of_space == 1)

@@ -652,6 +652,29 @@ tests:
       - eval_time: 55m
         alertname: TrizoneDiskFillsWithinADay
         exp_alerts: []
+  - name: TrizoneTableFillsDisk fires
+    interval: 1m
+    external_labels: { runbook: "https://docs.example.com/runbook" }
+    input_series:
+      - { series: 'trizone_storagenode_info{instance="n1:9090",name="node-n1",zone="a",region="us-east-1"}', values: "1x120" }
+      - { series: 'trizone_storagenode_blamed_tables{instance="n1:9090"}', values: "2x10" }
+    alert_rule_test:
+      - eval_time: 5m
+        alertname: TrizoneTableFillsDisk
+        exp_alerts:
+          - exp_labels: { severity: page, instance: "n1:9090", name: "node-n1", zone: a, region: us-east-1 }
+            exp_annotations:
+              summary: "us-east-1: A table fills the disk of node-n1, and its growing writes may be refused"
+              runbook_url: https://docs.example.com/runbook#trizonetablefillsdisk
+  - name: TrizoneTableFillsDisk stays silent
+    interval: 1m
+    input_series:
+      - { series: 'trizone_storagenode_info{instance="n1:9090",name="node-n1",zone="a",region="us-east-1"}', values: "1x120" }
+      - { series: 'trizone_storagenode_blamed_tables{instance="n1:9090"}', values: "1x2 0x7" }
+    alert_rule_test:
+      - eval_time: 5m
+        alertname: TrizoneTableFillsDisk
+        exp_alerts: []
   - name: TrizoneWritesRefused fires
     interval: 1m
     external_labels: { runbook: "https://docs.example.com/runbook" }
