@@ -8,6 +8,7 @@ The loop in `keeper.py` calls `Compactor.compact`.
 
 A small store's snapshot tells its compact size. A large one has none, so a sample of its leaves is read
 (`storage/compact_size.py`). If writes keep undoing its compactions, it must rest ever longer for the next one.
+Its snapshot can take many minutes, in which each write grows the file, so the compaction is given up at a limit.
 """
 
 from __future__ import annotations
@@ -27,7 +28,7 @@ from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.incidents import ReplicaWork
 from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.replicas.states import StorePurpose
-from trizone.storagenode.snapshots.copier import SnapshotCopier, is_wasteful
+from trizone.storagenode.snapshots.copier import COMPACT_BYTES, SnapshotCopier, is_wasteful
 from trizone.storagenode.storage.lmdb_store import LmdbStore
 from trizone.storagenode.storage.snapshot_folder import Snapshot
 from trizone.storagenode.storage.store import StoreError
@@ -46,6 +47,10 @@ SAMPLE_CHANGE: Final = 0.05
 """A large store is sampled again once one of its sizes has changed by this share."""
 EXTRA_RESTS_S: Final = (0.0, 0.0, 60.0, 240.0, 900.0, 3600.0)
 """How much longer a large store must rest, by the number of its compactions in a row."""
+BYTES_PER_REST_S: Final = 10 << 20
+"""A sparse large store must also rest a second for so many of its bytes: about as long as its compaction takes."""
+SPARSE_FILE_MAX, WASTEFUL_FILE_MAX = 1.125, 3.0
+"""How large the file of a large store may grow during that compaction, as a multiple of its pages in use."""
 STREAK_S: Final = 86_400.0
 STREAK_SHARE: Final = 0.75
 """That count begins anew after so long without a compaction, or when the store's content falls below this share."""
@@ -88,6 +93,10 @@ class _Large:
         if has_shrunk or now - self.compacted_at > STREAK_S:
             self.streak = 0
         return now - self.written_at >= EXTRA_RESTS_S[min(self.streak, len(EXTRA_RESTS_S) - 1)]
+
+    def has_rested_for_its_size(self, sizes: _Sizes, now: float) -> bool:
+        """Return whether the rest is long enough to expect that a compaction ends before the next writes."""
+        return now - self.written_at >= sizes.live // BYTES_PER_REST_S
 
     def note_compaction(self, sizes: _Sizes, now: float) -> None:
         """Record the result of a compaction, which is also the best estimate."""
@@ -168,15 +177,18 @@ class Compactor:
         has_waited = large.has_waited(hosted.replica.last_position, sizes, now)
         if now < known.retry_at or not (has_waited or self._space.short):
             return False
+        # The limit follows the pages in use, so that attempts which are given up do not add to each other.
+        file_bytes_max = max(sizes.file, WASTEFUL_FILE_MAX * sizes.live) + COMPACT_BYTES
         if not is_wasteful(hosted.store):
-            if not self._rests(hosted):
+            file_bytes_max = max(sizes.file, SPARSE_FILE_MAX * sizes.live) + SPARSE_BYTES
+            if not (self._rests(hosted) and (self._space.short or large.has_rested_for_its_size(sizes, now))):
                 return False
             if is_outdated := not sizes.is_near(large.sampled):
                 large.sampled, large.compact_bytes = sizes, await self._sample(hosted) or sizes.file
             if not (_exceeds(sizes.file, large.compact_bytes) and _may_compact(hosted)):
                 return is_outdated
         compacted = self._copier.compacted
-        await self._copier.take(hosted, lambda _: True)
+        await self._copier.take(hosted, lambda _: True, file_bytes_max)
         if self._copier.compacted == compacted:
             known.retry_at = self._clock.boottime() + known.backoff.next()
         elif _may_compact(hosted):

@@ -32,7 +32,7 @@ from trizone.storagenode.replicas.replacing.causes import Cause
 from trizone.storagenode.replicas.replacing.replacer import Replacement
 from trizone.storagenode.replicas.states import StorePurpose
 from trizone.storagenode.snapshots.bases import CheckpointBases
-from trizone.storagenode.snapshots.chunks import ChunkCopier
+from trizone.storagenode.snapshots.chunks import ChunkCopier, FileOutgrownError
 from trizone.storagenode.snapshots.commit_throttle import CommitThrottle
 from trizone.storagenode.snapshots.trimming import KEEP_FOR_ALL
 from trizone.storagenode.snapshots.walking import SLICE_ROWS, RowsDamaged, require_whole
@@ -118,14 +118,20 @@ class SnapshotCopier:
         share = hosted.store.space().live * entries // applied  # also known after a restart
         return max(self.logged_since(hosted.partition_id), share)
 
-    async def take(self, hosted: HostedReplica, compacts: Callable[[Snapshot], bool] = lambda _: False) -> bool:
+    async def take(
+        self,
+        hosted: HostedReplica,
+        compacts: Callable[[Snapshot], bool] = lambda _: False,
+        file_bytes_max: float = inf,
+    ) -> bool:
         """Take a snapshot of the replica, and then compact its store if that is mostly empty or `compacts` says so.
 
+        No page is reused meanwhile, so it gives up if writes grow the store's file beyond `file_bytes_max`.
         Returns False after a lack of space or an error, and True otherwise, also if the replica has nothing to copy.
         Raises StoreBroken if the store cannot be synced.
         """
         with containing(hosted, ReplicaWork.SNAPSHOT), self.bases.holding(hosted):
-            return await self._take_and_compact(hosted, compacts)
+            return await self._take_and_compact(hosted, compacts, file_bytes_max)
         return False
 
     @contextlib.asynccontextmanager
@@ -144,7 +150,9 @@ class SnapshotCopier:
                     raise StoreFull("the snapshot that must precede it could not be taken")
             yield
 
-    async def _take_and_compact(self, hosted: HostedReplica, compacts: Callable[[Snapshot], bool] | None) -> bool:
+    async def _take_and_compact(
+        self, hosted: HostedReplica, compacts: Callable[[Snapshot], bool] | None, file_bytes_max: float = inf
+    ) -> bool:
         async with self.bulk:
             if not hosted.allows(StorePurpose.SNAPSHOT):
                 return True
@@ -153,7 +161,10 @@ class SnapshotCopier:
             await self._sync(hosted)
             use = hosted.begin_use(StorePurpose.COMPACT)
             try:
-                snapshot = await self._take(hosted)
+                snapshot = await self._take(hosted, file_bytes_max)
+            except FileOutgrownError as error:
+                _log.info("partition %d: its compaction is put off, because %s", hosted.partition_id, error)
+                return True
             except (OSError, StoreError) as error:
                 return _is_excused(hosted, "no snapshot of partition %d could be taken: %s", error)
         if snapshot is None or compacts is None or not use.is_valid:
@@ -176,7 +187,7 @@ class SnapshotCopier:
             _log.warning("the disk has no space for a copy of partition %d (%d bytes)", hosted.partition_id, size)
         return fits
 
-    async def _take(self, hosted: HostedReplica) -> Snapshot | None:
+    async def _take(self, hosted: HostedReplica, file_bytes_max: float) -> Snapshot | None:
         """Write a snapshot, record it in the log and delete older ones. Return None if there is nothing to keep."""
         partition, replica = hosted.partition_id, hosted.replica.replica
         log_bytes = self._log.appended_bytes(partition)
@@ -194,7 +205,10 @@ class SnapshotCopier:
             existing = [each for each in self._folder.all(partition, replica) if each.rank == rank]
             if copy.applied.position == 0:
                 return None
-            newest = existing[0] if existing else self._folder.add(replica, await self._write_snapshot(hosted, copy))
+            if existing:
+                newest = existing[0]
+            else:
+                newest = self._folder.add(replica, await self._write_snapshot(hosted, copy, file_bytes_max))
         finally:
             copy.close()
         if hosted.dropped:
@@ -229,7 +243,7 @@ class SnapshotCopier:
             if await self.bases.secure(hosted):
                 await self.give_up(snapshot)
 
-    async def _write_snapshot(self, hosted: HostedReplica, copy: StoreCopy) -> Manifest:
+    async def _write_snapshot(self, hosted: HostedReplica, copy: StoreCopy, file_bytes_max: float) -> Manifest:
         """Write `copy` to the snapshot folder and return its manifest. After an error, remove the partial files."""
         applied, encrypted = copy.applied, hosted.store.encrypted
         partition, replica, manifest = hosted.partition_id, hosted.replica.replica, manifest_of(hosted, applied)
@@ -239,7 +253,7 @@ class SnapshotCopier:
             begin = partial(self._folder.begin, partition, replica, applied.position, encrypted)
             writer = await self._executor.run(begin)
             try:
-                chunks = ChunkCopier(hosted, copy, writer, self._executor, self.pace)
+                chunks = ChunkCopier(hosted, copy, writer, self._executor, self.pace, file_bytes_max)
                 await chunks.advance(inf if walk is None else SLICE_ROWS)
                 if verifies or hosted.needs_repair or chunks.error:
                     await self._verify_source(hosted, walk, chunks)  # starts the repair, if damage has ended the copy

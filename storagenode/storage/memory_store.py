@@ -258,15 +258,15 @@ class MemoryCopy:
         self.progress = CopyProgress()
         self._data = b"".join(_ROW.pack(len(key), len(value)) + key + value for key, value in rows)
         self._offset = 0
-        self._closed = False
+        self.closed = False
 
     def read(self, size: int) -> bytes:
         """The next `size` bytes, fewer only at the end."""
-        if self._closed:
+        if self.closed:
             raise StoreError("the copy is closed")
         self._offset += size
         return self._data[self._offset - size : self._offset]
 
     def close(self) -> None:
         """End it."""
-        self._closed = True
+        self.closed = True

@@ -85,6 +85,7 @@ class StoreCopy(Protocol):
     """A compact copy of a store as it was at one moment, in the store's own form. Reads and writes go on meanwhile."""
 
     progress: CopyProgress
+    closed: bool
 
     @property
     def applied(self) -> Applied:

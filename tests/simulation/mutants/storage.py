@@ -107,8 +107,8 @@ def snapshot_without_its_position() -> Iterator[None]:
     """A snapshot is said to reach to where the log is when it is done, not to where its copy was taken."""
 
     def make(write: Any) -> Any:
-        async def written(self: SnapshotCopier, hosted: HostedReplica, copy: Any) -> Manifest:
-            manifest: Manifest = await write(self, hosted, copy)
+        async def written(self: SnapshotCopier, hosted: HostedReplica, *more: Any) -> Manifest:
+            manifest: Manifest = await write(self, hosted, *more)
             return replace(manifest, position=hosted.replica.last_position, epoch=hosted.replica.epoch)
 
         return written

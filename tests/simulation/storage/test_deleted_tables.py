@@ -82,9 +82,9 @@ def test_memory_does_not_grow_with_deleted_tables(tmp_path, monkeypatch, seconds
     monkeypatch.setattr(WatchedStores, "_watched", lambda _, store, *__: store)  # it makes a cycle
     take = SnapshotCopier.take
 
-    def take_if_useful(copier, hosted):
+    def take_if_useful(copier, hosted, *more):
         assert hosted.partition.applied.position, "the keeper would repeat this empty snapshot without a pause"
-        return take(copier, hosted)
+        return take(copier, hosted, *more)
 
     monkeypatch.setattr(SnapshotCopier, "take", take_if_useful)
 

@@ -83,6 +83,48 @@ def test_bursts_that_undo_each_compaction_end_them_until_a_long_rest():
     run(1, story, **SETTINGS)
 
 
+@pytest.mark.rotating_repeats
+@pytest.mark.parametrize(
+    ("is_half_free", "writes", "is_given_up"), [(False, 150, True), (False, 1, False), (True, 150, True)]
+)
+def test_a_compaction_is_put_off_if_writes_grow_the_file_meanwhile(is_half_free, writes, is_given_up, monkeypatch):
+    async def story(world):
+        async def pause(_bytes):
+            has_begun.set()
+            await may_go_on.wait()
+
+        await fill_and_delete(world)
+        full, has_begun, may_go_on = file_bytes(world), asyncio.Event(), asyncio.Event()
+        monkeypatch.setattr(compactor, "is_wasteful", lambda _: is_half_free and not copier(world).compacted)
+        with patch.object(copier(world).pace, "take", pause):
+            await has_begun.wait()
+            for _ in range(writes):
+                await world.put(KEYS // 2)
+                world.node(NODE).process.call(replica(world, NODE).applying.flush)
+            may_go_on.set()
+        await asyncio.sleep(5)
+        assert (copier(world).taken, copier(world).compacted) == ((0, 0) if is_given_up else (1, 1))
+        assert await until(lambda: copier(world).compacted == 1, 4 * AT_REST_S, step=1)
+        assert file_bytes(world) < 0.7 * full
+        world.check()
+        await world.check_items()
+
+    monkeypatch.setattr(compactor, "COMPACT_BYTES", 0)
+    run(1, story, **SETTINGS)
+
+
+@pytest.mark.rotating
+def test_a_larger_store_rests_longer_before_its_compaction(monkeypatch):
+    async def story(world):
+        await fill_and_delete(world)
+        monkeypatch.setattr(compactor, "BYTES_PER_REST_S", replica(world, NODE).store.space().live // 100)
+        await asyncio.sleep(90)
+        assert copier(world).taken == 0
+        assert await until(lambda: copier(world).compacted == 1, 2 * AT_REST_S, step=1)
+
+    run(1, story, **SETTINGS)
+
+
 @pytest.mark.rotating
 def test_a_sample_that_meets_damage_is_not_repeated_and_compacts_nothing(samples):
     async def story(world):
