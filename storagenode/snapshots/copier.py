@@ -63,7 +63,8 @@ IDLE_SYNC_BYTES: Final = 16 << 20
 """Replaces `SYNC_BYTES` in a rebuild that has no clients to delay. Frequent syncs halve a disk's speed."""
 CATCH_UP_ROUNDS: Final = 8000
 CATCH_UP_BYTES: Final = 128 << 10
-"""A compacted store catches up in at most `CATCH_UP_ROUNDS` reads of the log, the first of this size."""
+"""A compacted store catches up by reads of the log, the first of this size. It gives up after `CATCH_UP_ROUNDS` reads
+that bring it no closer than it has been."""
 CATCH_UP_GROWTH_MAX: Final = 8
 """Each read that leaves it further behind than it began doubles the size, up to this factor."""
 
@@ -399,11 +400,13 @@ class SnapshotCopier:
     async def _replay(self, hosted: HostedReplica, store: Store, throttle: CommitThrottle) -> None:
         machine = _replaying_machine(store, hosted.partition)
         size, first_lag = CATCH_UP_BYTES, hosted.partition.applied.position - machine.applied.position
-        for _ in range(CATCH_UP_ROUNDS):
+        least_lag, vain_rounds = first_lag, 0
+        while vain_rounds < CATCH_UP_ROUNDS:
             applied = hosted.partition.applied.position
-            if not hosted.allows(StorePurpose.COMPACT) or machine.applied.position == applied:
+            if not hosted.allows(StorePurpose.COMPACT) or not (lag := applied - machine.applied.position):
                 return
-            if applied - machine.applied.position > first_lag:
+            vain_rounds, least_lag = vain_rounds + (lag >= least_lag), min(lag, least_lag)
+            if lag > first_lag:
                 size = min(2 * size, CATCH_UP_GROWTH_MAX * CATCH_UP_BYTES)
             try:
                 entries = await self._reader.read(hosted.partition_id, machine.applied.position + 1, size)

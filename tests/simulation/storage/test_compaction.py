@@ -186,6 +186,7 @@ def test_a_compaction_keeps_all_operation_ids_without_loading_them(monkeypatch):
         assert kept[0] == kept[1] == kept[2]
 
     monkeypatch.setattr("trizone.storagenode.snapshots.copier.CATCH_UP_BYTES", 1)
+    monkeypatch.setattr("trizone.storagenode.snapshots.copier.CATCH_UP_ROUNDS", 2)  # reads that gain do not count
     run(1, story, snapshot_log_bytes=64 << 20)
 
 
