@@ -177,7 +177,7 @@ class Compactor:
         has_waited = large.has_waited(hosted.replica.last_position, sizes, now)
         if now < known.retry_at or not (has_waited or self._space.short):
             return False
-        # The limit follows the pages in use, so that attempts which are given up do not add to each other.
+        # The limit follows the pages in use, so that a further attempt adds only the small margin to the file.
         file_bytes_max = max(sizes.file, WASTEFUL_FILE_MAX * sizes.live) + COMPACT_BYTES
         if not is_wasteful(hosted.store):
             file_bytes_max = max(sizes.file, SPARSE_FILE_MAX * sizes.live) + SPARSE_BYTES

@@ -188,7 +188,7 @@ class SnapshotCopier:
             _log.warning("the disk has no space for a copy of partition %d (%d bytes)", hosted.partition_id, size)
         return fits
 
-    async def _take(self, hosted: HostedReplica, file_bytes_max: float) -> Snapshot | None:
+    async def _take(self, hosted: HostedReplica, file_bytes_max: float = inf) -> Snapshot | None:
         """Write a snapshot, record it in the log and delete older ones. Return None if there is nothing to keep."""
         partition, replica = hosted.partition_id, hosted.replica.replica
         log_bytes = self._log.appended_bytes(partition)
@@ -373,18 +373,20 @@ class SnapshotCopier:
             is_kept = snapshot in self._folder.all(snapshot.partition, snapshot.replica)
             return is_same and is_kept
 
-        before = hosted.store.space()
+        partition, before = hosted.partition_id, hosted.store.space()
         build, catch_up = partial(self.restore, hosted, snapshot), partial(self._catch_up, hosted, snapshot)
         try:
             if await self._replacer.replace(
                 hosted, Replacement(Cause.COMPACTION, build, is_wanted, before.live, catch_up)
             ):
                 self.compacted += 1
-                _log.info("partition %d: a file of %d bytes was compacted", hosted.partition_id, before.file)
+                _log.info("partition %d: a file of %d bytes was compacted", partition, before.file)
+            else:
+                _log.info("partition %d: its compaction is put off, because the copy could not take over", partition)
         except (SnapshotCorrupt, RowsDamaged) as error:
             if isinstance(error, RowsDamaged) and hosted.health.is_damaged:  # the snapshot is no worse than the store
                 raise
-            _log.error("a snapshot that was just taken of partition %d is damaged: %s", hosted.partition_id, error)
+            _log.error("a snapshot that was just taken of partition %d is damaged: %s", partition, error)
             await self.give_up(snapshot)
 
     async def _catch_up(self, hosted: HostedReplica, snapshot: Snapshot, store: Store) -> None:
