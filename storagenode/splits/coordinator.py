@@ -181,7 +181,7 @@ class SplitCoordinator:
                 await self._sealing.seal(hosted, seal)
                 return
             done = min((reply.copied_bytes for reply in present.values()), default=0)
-            total = max(done, hosted.store.space().live, hosted.partition.applied.size)  # `done` counts plain rows
+            total = max(done, hosted.store.space().live)
             _report(hosted, SplitReport(split=split_to_wire(split), done=done, total=total, obstacle=blocking_reason))
             copying = not blocking_reason
             await asyncio.sleep(POLL_SECONDS if copying else WAIT_SECONDS)

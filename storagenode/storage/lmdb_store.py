@@ -13,6 +13,7 @@ complete (`integrity.tallies`). The *row sum* covers the replicated rows, and a 
 from __future__ import annotations
 
 import copy
+import dataclasses
 import threading
 from collections.abc import Callable, Generator
 from contextlib import closing, suppress
@@ -27,7 +28,7 @@ from trizone.dynamo import codec
 from trizone.dynamo.codec import CorruptItem
 from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.checkpoints.keeping import Checkpoints
-from trizone.storagenode.storage.deflated_rows import inflate_item, is_intact_deflated
+from trizone.storagenode.storage.deflated_rows import inflate, inflate_item, is_intact_deflated, plain_header
 from trizone.storagenode.storage.encrypted_rows import ItemPage, ReplicaKeys
 from trizone.storagenode.storage.formats import read_format
 from trizone.storagenode.storage.integrity import tallies
@@ -220,21 +221,24 @@ class LmdbStore:
 
     def rows(self, low: bytes, high: bytes) -> Generator[tuple[bytes, bytes], None, None]:
         """Yield the rows of any kind with low <= full store key < high."""
-        return self._checked_rows(partial(rows_between, low=low, high=high, verify=self._verifier_for(low)), low, high)
+        return self._checked_rows(low, high, self._plain_rows)
+
+    def uninflated_rows(self, low: bytes, high: bytes) -> Generator[tuple[bytes, bytes], None, None]:
+        """Yield what `rows` does, but leave deflated values as they are."""
+        return self._checked_rows(low, high, self._decrypted)
 
     def meta(self, name: bytes) -> bytes | None:
         """Return the value of a named metadata row, or None."""
         return self.row(layout.meta_key(name))
 
-    def _checked_rows(
-        self, read: Callable[[Transaction], Generator[Row, None, None]], low: bytes, high: bytes
-    ) -> Generator[Row, None, None]:
-        """Yield the plain rows of `read`, checked for completeness against their tallies."""
+    def _checked_rows(self, low: bytes, high: bytes, decode: Callable[[Rows], Rows]) -> Generator[Row, None, None]:
+        """Yield the decoded rows of a range, checked for completeness against their tallies."""
 
         def checked(reading: Transaction) -> Rows:
+            rows = rows_between(reading, low, high, self._verifier_for(low))
             if isinstance(self._environment, MemoryEnvironment):
-                return self._plain_rows(read(reading))
-            return self._plain_rows(tallies.complete_rows(reading, read(reading), low, high))
+                return decode(rows)
+            return decode(tallies.complete_rows(reading, rows, low, high))
 
         return self._environment.scan(checked)
 
@@ -288,6 +292,9 @@ class LmdbStore:
         deflates = False
         if self._is_large or batch.applied.position >= self._examine_at or batch.has_blocks:
             deflates, self._examine_at = self._deflates(), batch.applied.position + EXAMINED_ENTRIES
+        if batch.has_deflated and not deflates:
+            plain = {key: value and inflate(key, value) for key, value in batch.rows.items()}
+            batch = dataclasses.replace(batch, rows=plain)
         row_sum, moved = self._environment.write(partial(self._write, batch, deflates), self._end_walk)
         self._is_deflated |= deflates
         self._applied = batch.applied
@@ -326,7 +333,7 @@ class LmdbStore:
                 tally_changes.move(key, before, stored)
             if is_summed(key):
                 before = before if form is None else form.summed(key, before)
-                moved.append((key, row_hash(key, value) - row_hash(key, before)))
+                moved.append((key, row_hash(key, value and plain_header(key, value)) - row_hash(key, before)))
         if is_encrypted:
             row_sum, row = self._sum.encrypted_after(moved, self.keys)
             if row is not None:  # None without the encryption keys, when the sum is unchanged

@@ -92,6 +92,10 @@ class MemoryStore:
         """Rows of any kind with low <= whole key < high."""
         return self._plain(self._range(low, high))
 
+    def uninflated_rows(self, low: bytes, high: bytes) -> Generator[tuple[bytes, bytes], None, None]:
+        """The same as `rows`, since this store deflates none."""
+        return self.rows(low, high)
+
     def meta(self, name: bytes) -> bytes | None:
         """The value of a named metadata row."""
         return self._rows.get(layout.meta_key(name))

@@ -5,6 +5,7 @@ if each of its writes is passed to `mirror`. The targets then always equal the s
 
 `splits/live_copy.py` calls `step` until the copy is `complete`. A row's *kind* is the first byte of its key. A store's
 *row sum* is the sum of its rows' hashes, so the targets' sums must add up to the source's, which `verify` checks.
+Deflated rows are copied as they are, and count with their deflated size.
 """
 
 from __future__ import annotations
@@ -17,13 +18,14 @@ from trizone.cluster.key_range import KeyRange
 from trizone.dynamo import codec
 from trizone.storagenode.core.store_errors import DAMAGE, StoreError
 from trizone.storagenode.storage import layout
+from trizone.storagenode.storage.deflated_rows import inflate, is_intact_deflated
 from trizone.storagenode.storage.paging.lookups import RowAccess, RowRange
 from trizone.storagenode.storage.paging.probe import RowProbe
 from trizone.storagenode.storage.row_sums import MODULUS, is_summed, row_hash, verify_row
 from trizone.storagenode.storage.store import Applied, IndexCount, Store, WriteBatch
 
-STEP_ROWS: Final = 256
-STEP_BYTES: Final = 512 << 10
+STEP_ROWS: Final = 768
+STEP_BYTES: Final = 256 << 10
 """The bounds of one step, which runs on the source's writer thread."""
 
 KEYED: Final = frozenset(layout.ROW_KEY_OFFSETS)
@@ -120,11 +122,13 @@ class RangeCopy:
         size = 0
         for kind in sorted(kind for kind in self._kinds if kind >= self._cursor[:1]):
             ends_here = not self._copies_now(kind)
-            with closing(self._source.rows(max(kind, self._cursor), layout.prefix_end(kind))) as found:
-                for key, value in found:
+            with closing(self._source.uninflated_rows(max(kind, self._cursor), layout.prefix_end(kind))) as found:
+                for key, stored in found:
                     if ends_here or len(rows) >= rows_max or size >= size_max:
                         return rows, size, key
-                    verify_row(key, value)
+                    value = stored
+                    if not is_intact_deflated(key, stored):
+                        verify_row(key, value := inflate(key, stored))
                     rows.append((key, value))
                     size += len(key) + len(value)
         return rows, size, _END
@@ -140,6 +144,7 @@ class RangeCopy:
             low, high = keys.low, keys.high
             owned = {key: value for row_key, key, value in keyed if low <= row_key < high}
             batch = WriteBatch(self._counted(store, owned, replaces=mirrored is not None), rows=owned | shared)
+            batch.has_deflated = mirrored is None
             if mirrored is not None:  # repeat the source's garbage collection
                 batch.forget_operation_ids_before = mirrored.forget_operation_ids_before
                 batch.forget_changes_to = mirrored.forget_changes_to

@@ -206,6 +206,10 @@ class Store(StoreRows, Protocol):
         """What `is_large` has last found, for the path of requests. Writes keep it nearly current."""
         ...
 
+    def uninflated_rows(self, low: bytes, high: bytes) -> Generator[tuple[bytes, bytes], None, None]:
+        """As `rows`, but deflated values stay so. They are for a write that `has_deflated`, to any other store."""
+        ...
+
     def begin_walk(self, *, frozen: bool = False) -> RowWalk:
         """Start a sliced walk over all rows, as they are now if `frozen`. Replacing or closing the store voids it."""
         ...

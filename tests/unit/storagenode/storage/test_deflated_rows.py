@@ -35,9 +35,9 @@ from trizone.storagenode.storage.deflated_rows import PLAIN_BYTES_MAX, deflate, 
 from trizone.storagenode.storage.encrypted_rows import ReplicaKeys
 from trizone.storagenode.storage.formats import StoreUnknown
 from trizone.storagenode.storage.large_stores import LargeStores
-from trizone.storagenode.storage.range_copy import RangeCopy, Target
+from trizone.storagenode.storage.range_copy import RangeCopy, SourceDamaged, Target
 from trizone.storagenode.storage.row_sums import verify_row
-from trizone.storagenode.storage.store import Applied, WriteBatch
+from trizone.storagenode.storage.store import Applied, IndexCount, WriteBatch
 
 ENTRY = layout.index_key(1, b"a")
 ITEMS = {layout.ITEM + b"a", layout.ITEM + b"b", layout.LOCAL_INDEX + ENTRY}
@@ -253,6 +253,58 @@ def test_a_range_copy_of_a_large_store_deflates_from_its_first_row(node, encrypt
         copy.step()
     assert deflated_keys(target) == SHRINKING - {layout.LOCAL_INDEX + ENTRY}
     assert target.applied().size == 2 * len(TEXT) + 1000
+
+
+def range_copy(source, target):
+    copy = RangeCopy(source, [Target(target, ALL_KEYS)], layout.VERSIONS)
+    while not copy.complete:
+        copy.step()
+    copy.verify()
+    return copy
+
+
+@pytest.mark.parametrize("encrypts", [False, True])
+def test_a_range_copy_takes_deflated_rows_as_they_are(node, written, encrypts, monkeypatch):
+    source, target = node.open(), node.open(2)
+    written.applied = Applied(1, indexes=(IndexCount(),))
+    source.write(written)
+    target.write(WriteBatch(encrypts=encrypts or written.encrypts))
+    with monkeypatch.context() as patched:
+        patched.delattr(deflated_rows, "_inflated")
+        copy = range_copy(source, target)
+    assert deflated_keys(target) == SHRINKING
+    assert plain_rows(target) == expected(written)
+    assert (target.applied().size, target.applied().indexes) == (2 * len(TEXT) + 1000, (IndexCount(1, len(TEXT)),))
+    assert copy.copied_bytes < sum(map(len, expected(written).values())) - 3 * len(TEXT)
+    assert damaged_rows(target) == 0
+
+
+def test_a_range_copy_inflates_the_rows_for_a_store_that_may_not_deflate(node, written):
+    source, target = node.open(), node.open(2)
+    written.applied = Applied(1, indexes=(IndexCount(),))
+    source.write(written)
+    node.deflates = False
+    target.write(WriteBatch(encrypts=written.encrypts))
+    range_copy(source, target)
+    assert not deflated_keys(target)
+    assert plain_rows(target) == expected(written)
+    assert damaged_rows(target) == 0
+
+
+def test_a_range_copy_never_passes_on_a_damaged_byte_of_a_deflated_row(node):
+    source, key = node.open(), layout.ITEM + b"b"
+    source.write(WriteBatch(Applied(1), {name: item(name) for name in (b"a", b"b", b"c")}))
+    stored, refused = stored_rows(source)[key], 0
+    for at in range(len(stored)):
+        overwrite(source, key, stored[:at] + bytes([stored[at] ^ 1]) + stored[at + 1 :])
+        with closing(node.stores.open(2 + at, 1)) as target:
+            try:
+                range_copy(source, target)
+            except SourceDamaged:
+                refused += 1
+            else:  # the damage was in the stream's own checksum or padding, and the plain value proved right
+                assert stored_rows(target)[key] == stored
+    assert refused > 0.8 * len(stored)
 
 
 @pytest.mark.parametrize("key", [layout.ITEM + b"a", layout.change_key(1)])
