@@ -185,13 +185,14 @@ def test_checkpoints_are_forgotten_once_an_older_release_has_run(stores, store):
         (Unsaved(16 * MIB, 5 * MIB, True, 5, 0), False, CheckpointStep.TAKE),
         (Unsaved(64 * MIB, 5 * MIB, True, 0.2, 0), False, CheckpointStep.TAKE),
         (Unsaved(1024 * MIB, 0, False, 2, 0), False, CheckpointStep.TAKE),
-        (Unsaved(1024 * MIB, 30 * MIB, True, 30, 0), False, None),
-        (Unsaved(1024 * MIB, 33 * MIB, True, 1, 0), False, CheckpointStep.TAKE),
+        (Unsaved(256 * MIB, 7 * MIB, True, 30, 0), False, None),
+        (Unsaved(256 * MIB, 9 * MIB, True, 1, 0), False, CheckpointStep.TAKE),
         (Unsaved(1024 * MIB, MIB, True, 1, 0), True, CheckpointStep.REVOKE),
         (Unsaved(1024 * MIB, 600 * MIB, True, 1, 0), False, CheckpointStep.REVOKE),
         (Unsaved(1024 * MIB, MIB, True, 1, 0, delays_resize=True), False, CheckpointStep.REVOKE),
         (Unsaved(1024 * MIB, 0, False, 2, 0, delays_resize=True), False, CheckpointStep.TAKE),
-        (Unsaved(10240 * MIB, 65 * MIB, True, 1, 0), False, CheckpointStep.TAKE),
+        (Unsaved(10240 * MIB, 15 * MIB, True, 30, 0), False, None),
+        (Unsaved(10240 * MIB, 17 * MIB, True, 1, 0), False, CheckpointStep.TAKE),
     ],
 )
 def test_what_is_due(store, short, action):
