@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import mmap
 from collections.abc import Sequence
+from functools import cache
 from hashlib import shake_128
 from itertools import product
 from pathlib import Path
@@ -31,21 +32,29 @@ ABSENT, VERSION_MAX = 0, 255
 _WORDS = "account address balance carrier country courier deliver invoice member payment pending receipt reserve "
 _WORDS += "shipped tracking voucher"
 _PAIRS = [f"{first} {second} " for first, second in product(_WORDS.split(), repeat=2)]
-_PAIRS_IN_ITEM = VALUE_BYTES // min(map(len, _PAIRS)) + 1
+_TEXT_PAIRS = 1 << 20
+
+
+@cache
+def _text() -> str:
+    """Return 16 MB of random words. Cutting an item from them takes a tenth of the time of drawing its own."""
+    return "".join([_PAIRS[choice] for choice in shake_128(b"text").digest(_TEXT_PAIRS)])
 
 
 def item_of(number: int, version: int) -> dict[str, Any] | None:
     """Return an item of 1,000 bytes with random words, which deflate to about a quarter. None if it is absent."""
     if version == ABSENT:
         return None
-    choices = shake_128(b"%d %d" % (number, version)).digest(_PAIRS_IN_ITEM)
-    return key_of(number) | {"data": {"S": "".join([_PAIRS[choice] for choice in choices])[:VALUE_BYTES]}}
+    text = _text()
+    start = int.from_bytes(shake_128(b"%d %d" % (number, version)).digest(8)) % (len(text) - VALUE_BYTES)
+    return key_of(number) | {"data": {"S": text[start : start + VALUE_BYTES]}}
 
 
 class VersionedItems:
     """What the table must hold. `path` has one byte for each number that it may ever have."""
 
     def __init__(self, path: Path) -> None:
+        _text()  # now, so that no request waits for it
         with path.open("r+b") as file:
             self._versions = mmap.mmap(file.fileno(), 0)
 

@@ -34,8 +34,8 @@ LOADED, GROWN = 0.95, 1.01
 """The partition's items after the load, and at its split, as shares of `partition_bytes`."""
 SETTINGS = ("partitions_per_table=1", "split_interval=86400")
 """The second keeps the load from splitting the partition for its heat, and from moving its leader."""
-QUICK_SCRUB = ("scrub_interval=20", f"scrub_bytes_per_second={128 << 20}")
-"""Beside clients, the scrub then has the rate that its default limit gives an idle node."""
+QUICK_SCRUB = ("scrub_interval=20", f"scrub_bytes_per_second={512 << 20}")
+"""At the default limit, the scrub of a full partition would take most of an hour beside clients."""
 SETTLE_S = 45.0
 """After a start, any replica may win the election, and hands over to the preferred leader within this time."""
 DISK_INTERVAL_S = 1.0
