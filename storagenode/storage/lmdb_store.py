@@ -13,7 +13,6 @@ complete (`integrity.tallies`). The *row sum* covers the replicated rows, and a 
 from __future__ import annotations
 
 import copy
-import dataclasses
 import threading
 from collections.abc import Callable, Generator
 from contextlib import closing, suppress
@@ -28,7 +27,7 @@ from trizone.dynamo import codec
 from trizone.dynamo.codec import CorruptItem
 from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.checkpoints.keeping import Checkpoints
-from trizone.storagenode.storage.deflated_rows import inflate, inflate_item, is_intact_deflated, plain_header
+from trizone.storagenode.storage.deflated_rows import inflate_item, is_intact_deflated, plain_header
 from trizone.storagenode.storage.encrypted_rows import ItemPage, ReplicaKeys
 from trizone.storagenode.storage.formats import read_format
 from trizone.storagenode.storage.integrity import tallies
@@ -291,10 +290,8 @@ class LmdbStore:
             self.persist()
         deflates = False
         if self._is_large or batch.applied.position >= self._examine_at or batch.has_blocks:
-            deflates, self._examine_at = self._deflates(), batch.applied.position + EXAMINED_ENTRIES
-        if batch.has_deflated and not deflates:
-            plain = {key: value and inflate(key, value) for key, value in batch.rows.items()}
-            batch = dataclasses.replace(batch, rows=plain)
+            deflates, self._examine_at = self.deflates(), batch.applied.position + EXAMINED_ENTRIES
+        assert deflates or not batch.has_deflated, "the format row must allow deflated rows"
         row_sum, moved = self._environment.write(partial(self._write, batch, deflates), self._end_walk)
         self._is_deflated |= deflates
         self._applied = batch.applied
@@ -303,7 +300,8 @@ class LmdbStore:
         if batch.has_blocks and self.checkpoints is not None:
             self.checkpoints.has_loaded = True
 
-    def _deflates(self) -> bool:
+    def deflates(self) -> bool:
+        """Return whether the rows that are written now are deflated."""
         return self.is_large and self._large.may_deflate() and self._large.mark_folder()
 
     def _write(self, batch: WriteBatch, deflates: bool, writing: lmdb.Transaction[bytes]) -> tuple[int, Moved]:
@@ -430,7 +428,7 @@ class LmdbStore:
 
     def conversion(self) -> Convert | None:
         """Return the function that deflates the plain rows of a large store, if they can be encrypted again."""
-        if not (self._deflates() and self.keys.can_rewrite(self.row(layout.ENCRYPTION_KEY))):
+        if not (self.deflates() and self.keys.can_rewrite(self.row(layout.ENCRYPTION_KEY))):
             return None
         keys = copy.copy(self.keys) if self.encrypted else None  # a copy that has begun keeps its cipher
         return RowForm(keys, inflates=True, deflates=True).deflated_copy

@@ -96,6 +96,10 @@ class MemoryStore:
         """The same as `rows`, since this store deflates none."""
         return self.rows(low, high)
 
+    def deflates(self) -> bool:
+        """Return False."""
+        return False
+
     def meta(self, name: bytes) -> bytes | None:
         """The value of a named metadata row."""
         return self._rows.get(layout.meta_key(name))

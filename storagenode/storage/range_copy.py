@@ -5,7 +5,7 @@ if each of its writes is passed to `mirror`. The targets then always equal the s
 
 `splits/live_copy.py` calls `step` until the copy is `complete`. A row's *kind* is the first byte of its key. A store's
 *row sum* is the sum of its rows' hashes, so the targets' sums must add up to the source's, which `verify` checks.
-Deflated rows are copied as they are, and count with their deflated size.
+If the targets deflate, deflated rows are copied as they are, and count with that size.
 """
 
 from __future__ import annotations
@@ -72,12 +72,13 @@ class RangeCopy:
 
         `scaled` may lower the bounds of the step.
         """
+        keeps_deflated = all(target.store.deflates() for target in self._targets)
         try:
-            rows, size, cursor = self._read(scaled(STEP_ROWS), scaled(STEP_BYTES))
+            rows, size, cursor = self._read(scaled(STEP_ROWS), scaled(STEP_BYTES), keeps_deflated=keeps_deflated)
         except DAMAGE as error:
             raise SourceDamaged(str(error)) from error
         if rows:
-            self._write(rows, None)
+            self._write(rows, None, has_deflated=keeps_deflated)
         self._cursor = cursor
         self.copied_bytes += size
         return size
@@ -116,7 +117,7 @@ class RangeCopy:
         if total % MODULUS != self._source.row_sum():
             raise SourceDamaged("its rows are not those that were written")
 
-    def _read(self, rows_max: int, size_max: int) -> tuple[list[_Row], int, bytes]:
+    def _read(self, rows_max: int, size_max: int, *, keeps_deflated: bool) -> tuple[list[_Row], int, bytes]:
         """Return the next verified rows, their bytes, and the new cursor."""
         rows: list[_Row] = []
         size = 0
@@ -127,13 +128,13 @@ class RangeCopy:
                     if ends_here or len(rows) >= rows_max or size >= size_max:
                         return rows, size, key
                     value = stored
-                    if not is_intact_deflated(key, stored):
+                    if not (keeps_deflated and is_intact_deflated(key, stored)):
                         verify_row(key, value := inflate(key, stored))
                     rows.append((key, value))
                     size += len(key) + len(value)
         return rows, size, _END
 
-    def _write(self, rows: list[_Row], mirrored: WriteBatch | None) -> None:
+    def _write(self, rows: list[_Row], mirrored: WriteBatch | None, *, has_deflated: bool = False) -> None:
         """Write rows to their targets; None deletes one. `mirrored` is the source's batch, or None for a step."""
         shared = {key: value for key, value in rows if key[:1] not in KEYED}
         for key, value in shared.items():
@@ -143,8 +144,8 @@ class RangeCopy:
         for store, keys in self._targets:
             low, high = keys.low, keys.high
             owned = {key: value for row_key, key, value in keyed if low <= row_key < high}
-            batch = WriteBatch(self._counted(store, owned, replaces=mirrored is not None), rows=owned | shared)
-            batch.has_deflated = mirrored is None
+            applied = self._counted(store, owned, replaces=mirrored is not None)
+            batch = WriteBatch(applied, rows=owned | shared, has_deflated=has_deflated)
             if mirrored is not None:  # repeat the source's garbage collection
                 batch.forget_operation_ids_before = mirrored.forget_operation_ids_before
                 batch.forget_changes_to = mirrored.forget_changes_to

@@ -1,7 +1,8 @@
 """Turns a store's plain rows into those of its file and back: a value is first deflated, and then encrypted. Pure.
 
 `deflated_rows` and `encrypted_rows` define the two steps. All that lies above this layer sees plain rows: checksums,
-row sums, sizes and capacity units. Only tallies, snapshots and the file itself have the stored ones.
+row sums, sizes and capacity units. Only tallies, snapshots and the file itself have the stored ones, and a range
+copy passes deflated ones on.
 """
 
 from __future__ import annotations

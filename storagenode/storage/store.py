@@ -207,7 +207,11 @@ class Store(StoreRows, Protocol):
         ...
 
     def uninflated_rows(self, low: bytes, high: bytes) -> Generator[tuple[bytes, bytes], None, None]:
-        """As `rows`, but deflated values stay so. They are for a write that `has_deflated`, to any other store."""
+        """As `rows`, but deflated values stay so. They may be written to any store that `deflates`."""
+        ...
+
+    def deflates(self) -> bool:
+        """Return whether the rows that are written now are deflated."""
         ...
 
     def begin_walk(self, *, frozen: bool = False) -> RowWalk:

@@ -285,7 +285,7 @@ def test_a_range_copy_inflates_the_rows_for_a_store_that_may_not_deflate(node, w
     source.write(written)
     node.deflates = False
     target.write(WriteBatch(encrypts=written.encrypts))
-    range_copy(source, target)
+    assert range_copy(source, target).copied_bytes >= sum(map(len, expected(written).values()))
     assert not deflated_keys(target)
     assert plain_rows(target) == expected(written)
     assert damaged_rows(target) == 0
