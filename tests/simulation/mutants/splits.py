@@ -56,7 +56,14 @@ def child_opened_empty():
         yield
 
 
-@mutant(ITEMS, "after healing", weights={"power loss everywhere": 1.0}, pause=(1.5, 3.0), server_errors=True)
+@mutant(
+    ITEMS,
+    "after healing",
+    weights={"power loss everywhere": 1.0},
+    pause=(1.5, 3.0),
+    server_errors=True,
+    in_memory=False,  # with stores in memory, only one seed in fifty shows it
+)
 def parent_released_before_its_children_are_durable():
     """If all nodes lose power right after the split, no snapshot has the items."""
 
