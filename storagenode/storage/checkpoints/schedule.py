@@ -65,7 +65,7 @@ class Schedule:
     budget_bytes_min: int = 256 << 10
     budget_bytes_usual: int = 4 << 20
     budget_bytes_max: int = 16 << 20
-    """The log's syncs wait behind a checkpoint's pages. A larger budget saves none, since no pinned page is reused."""
+    """Bounds the burst that the log's syncs share the disk with. A larger one lets the disk merge more writes."""
 
     def budget_bytes(self, live_bytes: int) -> int:
         """Return how much a store of this size may pin before its checkpoint must advance."""
