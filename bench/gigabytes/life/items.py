@@ -37,7 +37,7 @@ _TEXT_PAIRS = 1 << 20
 
 @cache
 def _text() -> str:
-    """Return 16 MB of random words. Cutting an item from them takes a tenth of the time of drawing its own."""
+    """Return 16 MB of random words. Items are cut from them, so that a check need not draw each one's words."""
     return "".join([_PAIRS[choice] for choice in shake_128(b"text").digest(_TEXT_PAIRS)])
 
 
