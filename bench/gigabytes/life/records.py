@@ -21,7 +21,8 @@ class StepRecord(msgspec.Struct, frozen=True):
 
     The reads and writes are those of the whole device. The last three counts include the check that follows the step.
     `elections` counts every new epoch, so hand-overs too, and `mismatches` the damage that scrubs have found.
-    A step that `is_resumed` was interrupted, and its figures cover only the rest.
+    A step that `is_resumed` was interrupted, and its figures cover only the rest. `rounds` is how often the step has
+    done its work: a scrub lasts until the slowest node has checked all rows, and the others begin again meanwhile.
     """
 
     item_bytes: int
@@ -41,10 +42,12 @@ class StepRecord(msgspec.Struct, frozen=True):
     restarts: int
     mismatches: int
     is_resumed: bool = False
+    rounds: float = 1.0
 
     def __str__(self) -> str:
+        rounds = "" if self.rounds == 1 else f" for {self.rounds:.2f} rounds"
         return (
-            f"{self.seconds:,.1f} s; CPU {self.cpu_seconds:,.1f} s; heap {self.heap_bytes / 1e6:,.0f} MB; "
+            f"{self.seconds:,.1f} s; CPU {self.cpu_seconds:,.1f} s{rounds}; heap {self.heap_bytes / 1e6:,.0f} MB; "
             f"disk {self.disk_bytes / self.item_bytes:.2f} x the items; "
             f"{self.disk_reads:,} reads, {self.disk_writes:,} writes; "
             f"{self.gets_per_second:,.0f} gets and {self.puts_per_second:,.0f} puts a second, "
@@ -80,7 +83,7 @@ def limits(steps: Mapping[str, StepRecord], smaller: Mapping[str, StepRecord]) -
 
 
 def _cpu_for_a_byte(step: StepRecord) -> float:
-    return step.cpu_seconds / step.item_bytes
+    return step.cpu_seconds / (step.item_bytes * step.rounds)
 
 
 def _cpu_for_a_request(step: StepRecord) -> float:

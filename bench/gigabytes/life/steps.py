@@ -83,7 +83,7 @@ class Life:
         with clients(cluster.data, self._versions, self._loaded, share) as served, self._watching_disks() as disks:
             meter.take_peaks()
             used_before, device_before, began = meter.totals(), read_device(cluster.data), time.monotonic()
-            getattr(self, f"_{name}")()
+            rounds = getattr(self, f"_{name}")() or 1.0
             seconds, device = time.monotonic() - began, read_device(cluster.data)
             used, peaks = meter.totals() - used_before, meter.take_peaks()
         if name == "kill":
@@ -108,6 +108,7 @@ class Life:
             elections=elections,
             restarts=len(self._pids() - pids),
             mismatches=int(sum(self._counted("scrub_mismatches").values())),
+            rounds=rounds,
         )
 
     def _load(self) -> None:
@@ -133,11 +134,12 @@ class Life:
         wait_for_first_replica(node)
         self._wait_for_replicas()
 
-    def _scrub(self) -> None:
-        """Wait until each node has checked as many rows as there are items."""
+    def _scrub(self) -> float:
+        """Wait until each node has checked as many rows as there are items. Return the nodes' average rounds."""
         checked_rows = partial(self._counted, "scrub_rows_checked")
         count, before = len(self._items), checked_rows()
         wait_until(lambda: all(rows - before[node] >= count for node, rows in checked_rows().items()), "a scrub")
+        return (sum(checked_rows().values()) - sum(before.values())) / (count * len(before))
 
     def _backup(self) -> None:
         back_up(self._cluster.endpoint, TABLE)

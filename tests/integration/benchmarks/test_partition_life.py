@@ -73,6 +73,7 @@ def test_only_what_exceeds_a_limit_is_missed():
         "serve": step(item_bytes=10, cpu_seconds=2),
         "kill": step(elections=1, restarts=5, slowest_seconds=4, reconnections=1, disk_bytes=3),
         "rebuild": step(restarts=1, mismatches=1),
+        "scrub": step(cpu_seconds=2, rounds=1.5),
         "backup": step(item_bytes=10, cpu_seconds=16),
         "split": step(elections=1, disk_bytes=3, heap_bytes=3, is_resumed=True),
     }
