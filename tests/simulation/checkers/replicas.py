@@ -7,6 +7,7 @@ from contextlib import closing
 
 from tests.simulation.harness.cluster import SimulatedCluster
 from tests.simulation.workloads.items import name_of, value_of
+from tests.support.waiting import until
 from trizone.cluster.catalog.topology import Partition, PartitionState, Topology
 from trizone.cluster.key_range import ALL_KEYS, KeyRange
 from trizone.dynamo import codec
@@ -75,6 +76,27 @@ def converged(cluster: SimulatedCluster, except_for: Container[int] = ()) -> boo
         for partition in _in_use(cluster, replicas)
         if partition.id not in except_for
     )
+
+
+def apply_as_a_read_would(cluster: SimulatedCluster) -> None:
+    """Apply the entries that followers of large stores keep queued.
+
+    Each waits for 3 s, so where anything keeps writing, such as a lease, all partitions may never be level at once.
+    """
+    for member in cluster.nodes:
+        for hosted in [each for each in member.hosted_all() if each.applying.entries and each.may_apply_late]:
+            member.process.call(hosted.applying.flush)
+
+
+async def until_converged(seconds: float, *clusters: SimulatedCluster) -> bool:
+    """Return whether all are `converged` in time. Queued entries are left to the nodes until the last second."""
+
+    def are_converged_after_reads() -> bool:
+        for cluster in clusters:
+            apply_as_a_read_would(cluster)
+        return all(map(converged, clusters))
+
+    return await until(lambda: all(map(converged, clusters)), seconds - 1) or await until(are_converged_after_reads, 1)
 
 
 def all_served(cluster: SimulatedCluster) -> bool:

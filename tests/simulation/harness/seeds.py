@@ -30,7 +30,7 @@ STRONG_FAILED: Final = (75, 188, 213, 910130, 920062)
 SPLITS_FAILED: Final = (810011,)
 """The same for `--scenario splits`."""
 
-TRIGGERS_FAILED: Final = (297859865000,)
+TRIGGERS_FAILED: Final = (297859865000, 359463160100)
 """The same for `--scenario triggers`."""
 
 VECTORS_FAILED: Final = (820043,)

@@ -13,7 +13,7 @@ from pathlib import Path
 from random import Random
 
 from tests.simulation.checkers.bank import all_items, marks_left
-from tests.simulation.checkers.replicas import converged
+from tests.simulation.checkers.replicas import until_converged
 from tests.simulation.checkers.serializability import violations
 from tests.simulation.harness.client import SimulatedClient
 from tests.simulation.harness.cluster import SimulatedCluster
@@ -176,5 +176,5 @@ async def start(cluster: SimulatedCluster, client: SimulatedClient) -> None:
     """Start everything and make the bank's tables. Raises Failed."""
     await started(cluster)
     await make_tables(client)
-    if not await until(lambda: converged(cluster), START_SECONDS):
+    if not await until_converged(START_SECONDS, cluster):
         raise Failed("the tables are not led everywhere")

@@ -13,7 +13,7 @@ from random import Random
 
 import orjson
 
-from tests.simulation.checkers.replicas import converged
+from tests.simulation.checkers.replicas import until_converged
 from tests.simulation.harness.shape import Shape
 from tests.simulation.harness.socket import SimulatedSocket
 from tests.simulation.scenarios.scenario import (
@@ -27,7 +27,6 @@ from tests.simulation.scenarios.scenario import (
     run_scenario,
     started,
 )
-from tests.support.waiting import until
 
 FEW = 4
 LEVEL_MIN = 0.8
@@ -135,7 +134,7 @@ class _Overload(Scenario):
         for first in range(0, ROWS if self._plan.kind == "scans" else 0, 25):
             puts = [{"PutRequest": _put(f"row {number}", "")} for number in range(first, first + 25)]
             await client.call("BatchWriteItem", {"RequestItems": {"flood": puts}})
-        if not await until(lambda: converged(self.cluster), START_SECONDS):
+        if not await until_converged(START_SECONDS, self.cluster):
             raise Failed("the new tables are not led everywhere")
         await asyncio.sleep(8)  # leaders move to their preferred nodes
         for member in self.cluster.nodes if self._plan.kind == "large puts" else ():

@@ -27,7 +27,14 @@ from tests.simulation.checkers.regions import (
     rows_of,
     winners,
 )
-from tests.simulation.checkers.replicas import all_served, converged, describe, topology_of, unequal_replicas
+from tests.simulation.checkers.replicas import (
+    all_served,
+    converged,
+    describe,
+    topology_of,
+    unequal_replicas,
+    until_converged,
+)
 from tests.simulation.checkers.streams import expected_changes, wrong_streams
 from tests.simulation.faults.between_regions import DEFAULT_WEIGHTS, BetweenRegions
 from tests.simulation.faults.splits import Splitter
@@ -328,7 +335,7 @@ class _Regions:
         )
 
     async def _settled(self, seconds: float, clusters: Sequence[RegionCluster]) -> None:
-        if not await until(lambda: all(converged(cluster) for cluster in clusters), seconds):
+        if not await until_converged(seconds, *clusters):
             raise Failed(f"{seconds:g} s later not every partition serves with equal replicas:\n{self._describe()}")
 
     def _describe(self) -> str:

@@ -15,7 +15,16 @@ from unittest.mock import patch
 
 from tests.simulation.checkers.honest_status import HonestStatus
 from tests.simulation.checkers.plain_data import claims_encryption, plain_copies
-from tests.simulation.checkers.replicas import all_served, converged, describe, left_over, topology_of, unequal_replicas
+from tests.simulation.checkers.replicas import (
+    all_served,
+    apply_as_a_read_would,
+    converged,
+    describe,
+    left_over,
+    topology_of,
+    unequal_replicas,
+    until_converged,
+)
 from tests.simulation.faults.keys import turn_on_encryption
 from tests.simulation.faults.splits import Splitter
 from tests.simulation.faults.storm import DEFAULT_WEIGHTS, Storm
@@ -114,7 +123,7 @@ class Scenario(ABC):
         try:
             await started(self.cluster)
             await self.prepare()
-            if not await until(lambda: converged(self.cluster), START_SECONDS):
+            if not await until_converged(START_SECONDS, self.cluster):
                 raise Failed("the new tables are not led everywhere")
             await self._break()
             await self._serves_again()
@@ -234,10 +243,7 @@ class Scenario(ABC):
                     moves.add(each.id)
                 if any(place.log_only for place in each.replicas):
                     moves.add(each.id)
-            for member in cluster.nodes:
-                # A read would apply these. Each waits for 3 s, so many partitions may never all be level at once.
-                for hosted in [each for each in member.hosted_all() if each.applying.entries and each.may_apply_late]:
-                    member.process.call(hosted.applying.flush)
+            apply_as_a_read_would(cluster)
             only_moves_left |= bool(moves) and all_served(cluster) and converged(cluster, except_for=moves)
             return converged(cluster)
 

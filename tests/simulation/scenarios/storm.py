@@ -16,7 +16,12 @@ from tests.simulation.checkers.counters import wrong_counters
 from tests.simulation.checkers.global_indexes import repeated_index_rows, unfinished_indexes, wrong_indexes
 from tests.simulation.checkers.local_indexes import index_differences
 from tests.simulation.checkers.reads import invented_reads, uncommitted_reads
-from tests.simulation.checkers.replicas import committed_values, converged, owners_of
+from tests.simulation.checkers.replicas import (
+    committed_values,
+    converged,
+    owners_of,
+    until_converged,
+)
 from tests.simulation.checkers.streams import expected_changes, wrong_streams
 from tests.simulation.faults.storm import JUMP_MAX
 from tests.simulation.harness.client import SimulatedClient
@@ -138,7 +143,7 @@ class ItemScenario(Scenario):
         if features.expiring:
             body = {"TableName": TABLE, "TimeToLiveSpecification": {"Enabled": True, "AttributeName": ATTRIBUTE}}
             # Whoever made the table with a second try did not hear when it was there.
-            if not await until(lambda: converged(self.cluster), START_SECONDS):
+            if not await until_converged(START_SECONDS, self.cluster):
                 raise Failed("the table is not led everywhere")
             await asyncio.sleep(1.0)
             reply = await self.clients[0].call("UpdateTimeToLive", body)
