@@ -64,6 +64,7 @@ class Life:
             with cluster.meter.sampling():
                 cluster.start()
                 if TABLE in call(cluster.endpoint, "ListTables", {})["TableNames"]:
+                    self._delete_unfinished_backups()
                     self._settle()
                     if was_interrupted:
                         uvloop.run(self._items.check(cluster.endpoint, was_interrupted=True))
@@ -143,6 +144,12 @@ class Life:
 
     def _backup(self) -> None:
         back_up(self._cluster.endpoint, TABLE)
+
+    def _delete_unfinished_backups(self) -> None:
+        """Delete the backup of an interrupted step, which would go on beside the next one."""
+        for each in call(self._cluster.endpoint, "ListBackups", {})["BackupSummaries"]:
+            if each["BackupStatus"] == "CREATING":
+                call(self._cluster.endpoint, "DeleteBackup", {"BackupArn": each["BackupArn"]})
 
     def _split(self) -> None:
         """Add items until the partition is full, and wait until its children work."""
