@@ -31,6 +31,10 @@ ROUND_RUNS = 256
 """A partition is verified after each quarter of its items, if that fills so many runs. Each time costs a walk over its
 whole store, and a new leader repeats the unverified round.
 """
+READING_FACTOR: Final = 2
+"""Such a round also lasts this many times as long as the last verification. Beside clients, a verification can take
+longer than reading a quarter again, which is all that it may save.
+"""
 
 
 class Unverified(msgspec.Struct, frozen=True):
@@ -76,13 +80,13 @@ class CopiedKeys(msgspec.Struct, frozen=True):
             return replace(after, verified_to=self.position, verified_runs=self.runs)
         return after
 
-    def has_full_round(self, unverified: Unverified, partition_items: int) -> bool:
+    def has_full_round(self, unverified: Unverified, partition_items: int, *, has_read_long: bool) -> bool:
         """Return whether to have these items verified before the partition's others are read.
 
         Their share is not taken in bytes, because the rows of small items add up to many times a partition's size.
         """
         runs = unverified.size // manifests.RUN_BYTES
-        rounds = max(self.rounds, LARGE_ROUNDS) if runs >= ROUND_RUNS else self.rounds
+        rounds = max(self.rounds, LARGE_ROUNDS) if has_read_long and runs >= ROUND_RUNS else self.rounds
         return runs > 0 and unverified.items > partition_items / rounds
 
 
@@ -101,6 +105,8 @@ class PartCopy:
         """Whether the last step has left a verification open at the leader."""
         self._table = table
         self._context = context
+        self._read_at = self._reads_until = context.clock.boottime()
+        """When the last page was read, and from when on a large partition's next verification is worth its time."""
 
     @property
     def is_read(self) -> bool:
@@ -136,7 +142,7 @@ class PartCopy:
             unverified = unverified or Unverified(source, start)
             if unverified.source != source:  # a split, a new leader or another file
                 self.progress = self.progress.advanced(start, len(self.runs), unverified).gone_back()
-                self.is_verifying = False
+                self.is_verifying, self._reads_until = False, context.clock.boottime()
                 del self.runs[self.progress.runs :]  # the sweep deletes their objects
                 return False
             self.is_verifying = found.verifying
@@ -144,7 +150,8 @@ class PartCopy:
                 checked += VERIFY_STEP_BYTES
                 await context.pace_backup(VERIFY_STEP_BYTES, busy=found.busy, node=node)
             elif verifies:  # the store is intact
-                unverified = None
+                unverified, now = None, context.clock.boottime()
+                self._reads_until = now + READING_FACTOR * (now - self._read_at)
             else:
                 if found.last_key:  # the page is not empty
                     builder.add(found.rows, start, found.last_key)
@@ -154,7 +161,10 @@ class PartCopy:
                 start = page.rest.low if page.rest else ALL_KEYS.high
                 size, items = unverified.size + len(found.rows), unverified.items + row_count(found.rows)
                 unverified = replace(unverified, size=size, items=items)
-                if start >= page.partition.high or self.progress.has_full_round(unverified, reply.items):
+                self._read_at = context.clock.boottime()
+                has_read_long = self._read_at >= self._reads_until
+                has_full_round = self.progress.has_full_round(unverified, reply.items, has_read_long=has_read_long)
+                if start >= page.partition.high or has_full_round:
                     unverified = replace(unverified, is_due=True)
                     if builder.raw_size and page.partition.high >= self.high:
                         break  # if the upload fails, no verification stays open

@@ -139,6 +139,30 @@ def test_a_large_partition_loses_only_its_unverified_round(event, monkeypatch):
     run(story, partitions=1)
 
 
+@pytest.mark.rotating_repeats
+@pytest.mark.parametrize(("verifying_s", "verifications"), [(30, 2), (0, 4)])
+def test_a_large_partition_is_verified_less_often_where_that_takes_long(verifying_s, verifications, monkeypatch):
+    monkeypatch.setattr(snapshot_part, "ROUND_RUNS", 4)
+    passed = []
+
+    async def read_items(*arguments, verifies, real=snapshot_part.read_items):
+        page = await real(*arguments, verifies=verifies)
+        if verifies and not page.reply.statistics.archive.verifying:
+            await asyncio.sleep(verifying_s)
+            passed.append(page)
+        else:
+            await asyncio.sleep(0 if verifies else 0.1)
+        return page
+
+    async def story(copy, _):
+        await fill(copy)
+        with patch.object(snapshot_part, "read_items", read_items):
+            await assert_finishes(copy, await begin_backup(copy))
+        assert len(passed) == verifications
+
+    run(story, partitions=1)
+
+
 @pytest.mark.rotating
 def test_a_resumed_part_gives_up_the_items_of_a_source_that_is_gone():
     async def story(copy, _):

@@ -9,6 +9,7 @@ import msgspec
 import pytest
 
 from tests.support.builders.router import unhindered_steps
+from tests.support.fakes.router import ManualClock
 from tests.support.simulated.objects import MemoryObjectStore
 from tests.support.simulated.virtual_loop import run_virtual
 from trizone.autoadmin.archive.snapshot_part import CopiedKeys, PartCopy
@@ -132,7 +133,7 @@ def test_a_snapshot_verifies_a_partition_once_and_more_often_where_leaders_chang
         partition = SimpleNamespace(id=1, low=ALL_KEYS.low, high=ALL_KEYS.high)
         topology = SimpleNamespace(partition_for=lambda *_: partition, live_table=lambda _: SimpleNamespace(id=1))
         calls, share = SimpleNamespace(topology=topology, call=answer), unhindered_steps().share
-        shared = SimpleNamespace(calls=calls, pace_backup=ignore, share=share)
+        shared = SimpleNamespace(calls=calls, pace_backup=ignore, share=share, clock=ManualClock())
         part = PartCopy(1, shared, CopiedKeys.at(ALL_KEYS.low), ALL_KEYS.high, [])
         while not part.is_read:
             await part.step(ignore)
