@@ -67,7 +67,6 @@ class LiveCopy:
         self._pace = pace
         self._share = share
         self._failure: Exception | None = None
-        self._first_size = hosted.store.applied().size
         self._unpaced_bytes = self._synced_bytes = 0
         self._use.machine.observers.append(self._mirror)
         hosted.applying.mirrors.append(self._fetch_mirrored)
@@ -90,7 +89,7 @@ class LiveCopy:
         cost = max(rows.step(share.step_size), share.step_size(STEP_COST_MIN))
         share.record(began, share.clock.boottime())
         # A growing replica could outrun the limits. Until `owed` bytes are copied, take extra steps and do not pause.
-        owed = GROWTH_FACTOR * self._grown_bytes()
+        owed = GROWTH_FACTOR * rows.grown_bytes()
         for _ in range(STEPS_AT_ONCE - 1):
             if self._unpaced_bytes < owed:
                 await self._fetch_step(rows.expect_step)
@@ -104,13 +103,6 @@ class LiveCopy:
             await asyncio.sleep(0)
         else:
             await asyncio.sleep(max(self._pace.charge(cost), share.rest_s(share.clock.boottime())))
-
-    def _grown_bytes(self) -> int:
-        """Return how much the replica's items have grown during the copy, in about their stored bytes."""
-        store = self._hosted.store
-        if (size := store.applied().size) <= self._first_size:
-            return 0
-        return (size - self._first_size) * min(size, store.space().live) // size
 
     async def _fetch_step(self, forecast: Forecast) -> None:
         await self._hosted.pages.fetch(self._hosted.store, forecast)

@@ -57,6 +57,7 @@ class RangeCopy:
     def __init__(self, source: Store, targets: Sequence[Target], kinds: Iterable[bytes]) -> None:
         self.copied_bytes = 0
         self._source = source
+        self._first_size = source.applied().size
         self._targets = targets
         self._kinds = frozenset(kinds)
         self._cursor = max(_FIRST, min(self._kinds))
@@ -72,7 +73,7 @@ class RangeCopy:
 
         `scaled` may lower the bounds of the step.
         """
-        keeps_deflated = all(target.store.deflates() for target in self._targets)
+        keeps_deflated = self._keeps_deflated()
         try:
             rows, size, cursor = self._read(scaled(STEP_ROWS), scaled(STEP_BYTES), keeps_deflated=keeps_deflated)
         except DAMAGE as error:
@@ -82,6 +83,15 @@ class RangeCopy:
         self._cursor = cursor
         self.copied_bytes += size
         return size
+
+    def grown_bytes(self) -> int:
+        """Return about how many bytes the steps count for the growth of the source's items since the copy began."""
+        size = self._source.applied().size
+        grown = max(0, size - self._first_size)
+        return grown * min(size, self._source.space().live) // size if grown and self._keeps_deflated() else grown
+
+    def _keeps_deflated(self) -> bool:
+        return all(target.store.deflates() for target in self._targets)
 
     def expect_step(self, probe: RowProbe, scaled: Callable[[int], int] = lambda bound: bound) -> None:
         """Tell a probe of the source which rows the next step will read, also if it gets to further kinds."""

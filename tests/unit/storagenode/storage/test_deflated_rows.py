@@ -291,6 +291,19 @@ def test_a_range_copy_inflates_the_rows_for_a_store_that_may_not_deflate(node, w
     assert damaged_rows(target) == 0
 
 
+@pytest.mark.parametrize("target_deflates", [False, True])
+def test_a_range_copy_counts_the_growth_of_its_source_as_it_counts_its_steps(node, target_deflates):
+    source, target = node.open(), node.open(2)
+    copy = RangeCopy(source, [Target(target, ALL_KEYS)], layout.VERSIONS)
+    assert copy.grown_bytes() == 0
+    items = {b"%d" % number: item(b"%d" % number) for number in range(2000)}
+    source.write(WriteBatch(Applied(1, items=len(items), size=len(items) * len(TEXT)), items))
+    node.deflates = target_deflates
+    while not copy.complete:
+        copy.step()
+    assert 0.5 < copy.grown_bytes() / copy.copied_bytes < 2
+
+
 def test_a_range_copy_never_passes_on_a_damaged_byte_of_a_deflated_row(node):
     source, key = node.open(), layout.ITEM + b"b"
     source.write(WriteBatch(Applied(1), {name: item(name) for name in (b"a", b"b", b"c")}))
