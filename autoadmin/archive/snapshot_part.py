@@ -105,8 +105,7 @@ class PartCopy:
         """Whether the last step has left a verification open at the leader."""
         self._table = table
         self._context = context
-        self._read_at = self._reads_until = context.clock.boottime()
-        """When the last page was read, and from when on a large partition's next verification is worth its time."""
+        self._reading_left_s = 0.0  # until a large partition's next verification is worth its time
 
     @property
     def is_read(self) -> bool:
@@ -134,6 +133,7 @@ class PartCopy:
         while (start < self.high or unverified) and max(builder.raw_size, checked) < manifests.RUN_BYTES:
             verifies = unverified is not None and unverified.is_due
             at = unverified.start if unverified and verifies else start
+            began_at = context.clock.boottime()
             page = await read_items(context.calls, self._table, at, verifies=verifies)
             steps.begin()
             reply = page.reply.statistics
@@ -142,7 +142,7 @@ class PartCopy:
             unverified = unverified or Unverified(source, start)
             if unverified.source != source:  # a split, a new leader or another file
                 self.progress = self.progress.advanced(start, len(self.runs), unverified).gone_back()
-                self.is_verifying, self._reads_until = False, context.clock.boottime()
+                self.is_verifying, self._reading_left_s = False, 0.0
                 del self.runs[self.progress.runs :]  # the sweep deletes their objects
                 return False
             self.is_verifying = found.verifying
@@ -150,8 +150,7 @@ class PartCopy:
                 checked += VERIFY_STEP_BYTES
                 await context.pace_backup(VERIFY_STEP_BYTES, busy=found.busy, node=node)
             elif verifies:  # the store is intact
-                unverified, now = None, context.clock.boottime()
-                self._reads_until = now + READING_FACTOR * (now - self._read_at)
+                unverified = None
             else:
                 if found.last_key:  # the page is not empty
                     builder.add(found.rows, start, found.last_key)
@@ -161,13 +160,15 @@ class PartCopy:
                 start = page.rest.low if page.rest else ALL_KEYS.high
                 size, items = unverified.size + len(found.rows), unverified.items + row_count(found.rows)
                 unverified = replace(unverified, size=size, items=items)
-                self._read_at = context.clock.boottime()
-                has_read_long = self._read_at >= self._reads_until
+                self._reading_left_s = max(0.0, self._reading_left_s - (context.clock.boottime() - began_at))
+                has_read_long = not self._reading_left_s
                 has_full_round = self.progress.has_full_round(unverified, reply.items, has_read_long=has_read_long)
                 if start >= page.partition.high or has_full_round:
                     unverified = replace(unverified, is_due=True)
                     if builder.raw_size and page.partition.high >= self.high:
                         break  # if the upload fails, no verification stays open
+            if verifies:
+                self._reading_left_s += READING_FACTOR * (context.clock.boottime() - began_at)
         if builder.raw_size:
             self.runs.append(await upload(builder))
         self.progress = self.progress.advanced(start, len(self.runs), unverified)
