@@ -89,14 +89,31 @@ def apply_as_a_read_would(cluster: SimulatedCluster) -> None:
 
 
 async def until_converged(seconds: float, *clusters: SimulatedCluster) -> bool:
-    """Return whether all are `converged` in time. Queued entries are left to the nodes until the last second."""
+    """Return whether all are `converged` in time.
+
+    Queued entries are left to the nodes until the last second, and only those of the four seconds before it may wait.
+    """
+
+    def are_converged() -> bool:
+        return all(map(converged, clusters))
 
     def are_converged_after_reads() -> bool:
         for cluster in clusters:
             apply_as_a_read_would(cluster)
-        return all(map(converged, clusters))
+        return are_converged()
 
-    return await until(lambda: all(map(converged, clusters)), seconds - 1) or await until(are_converged_after_reads, 1)
+    if await until(are_converged, seconds - 5):
+        return True
+    due = [
+        (hosted, max(each.partition.applied.position for each in members))
+        for cluster in clusters
+        for members in replicas_of(cluster).values()
+        for hosted in members
+    ]
+    if await until(are_converged, 4):
+        return True
+    has_applied_due = all(hosted.dropped or hosted.partition.applied.position >= position for hosted, position in due)
+    return await until(are_converged_after_reads if has_applied_due else are_converged, 1)
 
 
 def all_served(cluster: SimulatedCluster) -> bool:
