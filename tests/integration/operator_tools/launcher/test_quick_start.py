@@ -50,7 +50,7 @@ loaded = set(sys.modules)
 needed = {"prometheus_client.core"}
 for package in ("trizone.router", "trizone.api"):
     needed |= {each.name for each in pkgutil.walk_packages(sys.modules[package].__path__, f"{package}.")}
-only_for_tools = {"trizone.router.embedding", "trizone.router.introspection"}
+only_for_tools = {"trizone.router.embedding", "trizone.router.introspection", "trizone.api.partiql.mistakes"}
 # A router with other regions imports these when it is built.
 only_for_regions = {name for name in needed if name.startswith("trizone.router.forwarding")}
 print(*needed - only_for_tools - only_for_regions - loaded)
