@@ -3,6 +3,7 @@
 import asyncio
 import json
 import mmap
+from base64 import b64encode
 from random import Random
 
 import pytest
@@ -21,8 +22,9 @@ from trizone.cluster.system.page_cache import MincoreFile
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(2400)]
 
 MEMORY_BYTES = 200 << 20
-VALUE_BYTES = 16_000
-ITEMS = 2 * MEMORY_BYTES // VALUE_BYTES + 1
+RANDOM_BYTES = 12_000
+"""Those of a value. A large store compresses its items, but not below that."""
+ITEMS = 2 * MEMORY_BYTES // RANDOM_BYTES + 1
 ON_OVERLAY = "c1"
 """Its file system has no reads that do not wait, so its node needs mincore."""
 ALLOW_MINCORE = "[Service]\nSystemCallFilter=mincore\n"
@@ -135,7 +137,7 @@ async def restart(server, role):
 
 
 def value_of(key):
-    return Random(key).randbytes(VALUE_BYTES // 2).hex()
+    return b64encode(Random(key).randbytes(RANDOM_BYTES)).decode()
 
 
 async def import_table(operator):
