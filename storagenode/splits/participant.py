@@ -98,7 +98,8 @@ class Participant:
         if copy is None:
             return SplitReply(state=SplitReply.COPYING)
         ready = self._ready is not None and self._ready == self.plan and copy.valid
-        return SplitReply(state=SplitReply.READY if ready else SplitReply.COPYING, copied_bytes=copy.rows.copied_bytes)
+        state = SplitReply.READY if ready else SplitReply.COPYING
+        return SplitReply(state=state, copied_bytes=copy.rows.passed_bytes(hosted.store.space().live))
 
     def will_endow(self, child: HostedReplica) -> bool:
         """Whether the child gets its state from this replica, and so needs no snapshot from its leader."""

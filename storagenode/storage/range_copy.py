@@ -90,6 +90,11 @@ class RangeCopy:
         grown = max(0, size - self._first_size)
         return grown * min(size, self._source.space().live) // size if grown and self._keeps_deflated() else grown
 
+    def passed_bytes(self, live_bytes: int) -> int:
+        """Return about how much the copy has passed of a source whose pages, with their unused room, take this much."""
+        copied = sum(_size_of(target.store.applied()) for target in self._targets)
+        return max(self.copied_bytes, live_bytes * copied // max(1, _size_of(self._source.applied())))
+
     def _keeps_deflated(self) -> bool:
         return all(target.store.deflates() for target in self._targets)
 
@@ -183,3 +188,7 @@ class RangeCopy:
                 count[1] -= codec.size_of(old)
         (items, size), *others = counts
         return Applied(items=items, size=size, indexes=tuple(IndexCount(*count) for count in others))
+
+
+def _size_of(applied: Applied) -> int:
+    return applied.size + sum(index.size for index in applied.indexes)

@@ -79,6 +79,17 @@ def test_halves_copied_during_writes_equal_partitions_that_got_only_their_own_wr
         assert list(store.operation_ids()) == list(parent.store.operation_ids())
 
 
+def test_progress_rises_evenly_to_the_size_of_the_pages_however_empty_they_are(monkeypatch):
+    monkeypatch.setattr(range_copy, "STEP_ROWS", 10)
+    source = leader_with({f"p{number}": 1 for number in range(100)}).store
+    copy, passed = RangeCopy(source, [Target(MemoryStore(), half) for half in HALVES], [layout.ITEM]), []
+    while not copy.complete:
+        copy.step()
+        passed.append(copy.passed_bytes(1_000_000))
+    assert passed == pytest.approx(list(range(100_000, 1_000_001, 100_000)), rel=0.01)
+    assert passed[-1] == 1_000_000
+
+
 def test_a_staged_half_opens_as_another_partition(tmp_path):
     stores = LmdbStores(LocalDisk(), f"{tmp_path}/partitions", f"{tmp_path}/trash", time.time)
     parent, staged, child = leader_with(dict.fromkeys("abcdefgh", 2)), stores.stage(20, 21), stores.open(20, 21)
