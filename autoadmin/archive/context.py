@@ -152,16 +152,17 @@ class ArchiverContext:
         self._yields = busy
         await self._pace.take(size)
 
-    async def pace_backup(self, size: int, *, busy: bool = False, node: int = 0) -> None:
+    async def pace_backup(self, size: int, *, busy: bool = False, node: int = 0, early_s: float = 0.0) -> None:
         """Wait as `pace` does if the operator has set the rate limit. Otherwise only a `busy` node has one, its own.
 
-        By default, snapshots and backups thus run at full speed while they disturb no client.
+        By default, snapshots and backups thus run at full speed while they disturb no client. `early_s` shortens the
+        wait for a busy node, as in `Pace.take`.
         """
         with Activity.waiting():
             if self.settings.archive_limits_idle:
                 await self.pace(size, busy=busy)
             elif busy:
-                await self._busy_paces[node].take(size)
+                await self._busy_paces[node].take(size, early_s=early_s)
 
     def book_upload(self, lag_s: float) -> float:
         """Reserve a time for one small upload, and return the seconds until then. A second's worth may go at once.

@@ -148,7 +148,8 @@ class PartCopy:
             self.is_verifying = found.verifying
             if found.verifying:  # the leader has not finished its verification
                 checked += VERIFY_STEP_BYTES
-                await context.pace_backup(VERIFY_STEP_BYTES, busy=found.busy, node=node)
+                request_s = context.clock.boottime() - began_at  # on a busy node, mostly waiting for disk and turn
+                await context.pace_backup(VERIFY_STEP_BYTES, busy=found.busy, node=node, early_s=request_s)
             elif verifies:  # the store is intact
                 unverified = None
             else:

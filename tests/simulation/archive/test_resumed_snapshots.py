@@ -163,6 +163,31 @@ def test_a_large_partition_is_verified_less_often_where_that_takes_long(verifyin
     run(story, partitions=1)
 
 
+@pytest.mark.rotating_repeats
+@pytest.mark.parametrize("request_s", [0.02, 0.001])
+def test_a_busy_nodes_verification_waits_for_the_rate_limit_only_if_its_steps_are_quicker(request_s):
+    asked_at, limit_s = [], snapshot_part.VERIFY_STEP_BYTES / (8 << 20)
+
+    async def read_items(*arguments, verifies, real=snapshot_part.read_items):
+        if not verifies or len(asked_at) == 50:
+            pages.append(await real(*arguments, verifies=verifies))
+            return pages[-1]
+        asked_at.append(asyncio.get_running_loop().time())
+        await asyncio.sleep(request_s)
+        found = pages[-1].reply.statistics.archive
+        found.verifying = found.busy = True
+        return pages[-1]
+
+    async def story(copy, _):
+        await fill(copy)
+        with patch.object(snapshot_part, "read_items", read_items):
+            await assert_finishes(copy, await begin_backup(copy))
+        assert (asked_at[-1] - asked_at[0]) / 49 == pytest.approx(max(request_s, limit_s), rel=0.05)
+
+    pages = []
+    run(story, partitions=1)
+
+
 @pytest.mark.rotating
 def test_a_resumed_part_gives_up_the_items_of_a_source_that_is_gone():
     async def story(copy, _):

@@ -128,9 +128,13 @@ class Pace:
         self._clock = clock
         self._free_at = float("-inf")
 
-    async def take(self, count: int) -> None:
-        """Wait until `count` bytes that were just moved fit the rate."""
-        await asyncio.sleep(self.charge(count))
+    async def take(self, count: int, *, early_s: float = 0.0) -> None:
+        """Wait until `count` bytes that were just moved fit the rate.
+
+        A caller whose next step will take `early_s` may begin it so much earlier. The rate holds also if that step is
+        quicker, because the next wait is then longer.
+        """
+        await asyncio.sleep(max(0.0, self.charge(count) - early_s))
 
     def charge(self, count: int) -> float:
         """Count bytes that were just moved; return the seconds until they fit the rate."""

@@ -1,11 +1,12 @@
 """How jobs notice clients and yield to them."""
 
 import asyncio
+from itertools import cycle, islice
 
 import pytest
 
 from tests.support.simulated.virtual_loop import run_virtual
-from trizone.cluster.runtime.pace import CLIENTS_LINGER_S, REST_MAX_S, ClientActivity, JobSteps, TimeShare
+from trizone.cluster.runtime.pace import CLIENTS_LINGER_S, REST_MAX_S, ClientActivity, JobSteps, Pace, TimeShare
 
 
 class WorkClock:
@@ -74,3 +75,17 @@ def test_a_wait_between_two_steps_counts_as_rest():
         return clock.boottime() - began
 
     assert run_virtual(main()) == pytest.approx(0.1)
+
+
+@pytest.mark.parametrize(("steps_s", "each_s"), [((0.0,), 1), ((0.6,), 1), ((3.0,), 3), ((0.9, 0.0, 0.0), 1)])
+def test_steps_that_begin_early_reach_the_rate_or_their_own_speed_and_never_exceed_the_rate(steps_s, each_s):
+    async def main():
+        clock = WorkClock()
+        pace, began = Pace(100, clock, lambda: False), clock.boottime()
+        for step_s in islice(cycle(steps_s), 300):
+            await asyncio.sleep(step_s)
+            await pace.take(100, early_s=step_s)
+        return (clock.boottime() - began) / 300
+
+    # A slow step after a quick one was not foreseen, and adds its time.
+    assert 0.99 * each_s <= run_virtual(main()) <= each_s + (max(steps_s) - min(steps_s)) / len(steps_s) + 0.01
