@@ -84,8 +84,10 @@ class LiveCopy:
     async def advance(self) -> None:
         """Copy some rows, and wait for the rate limit and for clients. Raises StoreError."""
         rows, share = self.rows, self._share
-        await self._fetch_step(partial(rows.expect_step, scaled=share.step_size))
+        asked_at = share.clock.boottime()
+        reads = await self._fetch_step(partial(rows.expect_step, scaled=share.step_size))
         began = share.clock.boottime()
+        disk_s = began - asked_at if reads else 0.0
         cost = max(rows.step(share.step_size), share.step_size(STEP_COST_MIN))
         share.record(began, share.clock.boottime())
         # A growing replica could outrun the limits. Until `owed` bytes are copied, take extra steps and do not pause.
@@ -102,11 +104,15 @@ class LiveCopy:
         if rows.complete or self._unpaced_bytes < owed:
             await asyncio.sleep(0)
         else:
-            await asyncio.sleep(max(self._pace.charge(cost), share.rest_s(share.clock.boottime())))
+            # The next step will wait about as long for the disk, which is rest too. If not, the rest after it grows.
+            rest_s = max(self._pace.charge(cost), share.rest_s(share.clock.boottime()))
+            await asyncio.sleep(max(0.0, rest_s - disk_s))
 
-    async def _fetch_step(self, forecast: Forecast) -> None:
-        await self._hosted.pages.fetch(self._hosted.store, forecast)
+    async def _fetch_step(self, forecast: Forecast) -> int:
+        """Fetch the pages of a step, and return the number of reads. Raises as `check` does."""
+        reads = await self._hosted.pages.fetch(self._hosted.store, forecast)
         self.check()
+        return reads
 
     async def _fetch_mirrored(self, batch: WriteBatch) -> None:
         for side, each in enumerate(self.staged):

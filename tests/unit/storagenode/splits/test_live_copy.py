@@ -1,11 +1,14 @@
-"""A copy may begin before its source applies the first schema, which decides about encryption."""
+"""What a live copy does about a source that becomes encrypted, and about a slow disk."""
+
+import asyncio
 
 import pytest
 
 from tests.support.builders.node import LoneNode
+from tests.support.simulated.virtual_loop import run_virtual
 from trizone.cluster.key_range import ALL_KEYS
-from trizone.storagenode.splits.live_copy import Destination
-from trizone.storagenode.storage import layout
+from trizone.storagenode.splits.live_copy import STEP_COST_MIN, Destination
+from trizone.storagenode.storage import layout, range_copy
 from trizone.storagenode.storage.store import WriteBatch
 
 
@@ -21,3 +24,25 @@ async def test_a_plain_copy_gets_no_row_of_a_source_that_becomes_encrypted(encry
         target = copy.staged[0].store
         assert [target.meta(b"a"), target.meta(b"b")] == copied
         assert copy.valid != encrypts
+
+
+@pytest.mark.parametrize(("disk_s", "step_s"), [(0, 1), (0.7, 1), (3, 3)])
+def test_waiting_for_the_disk_counts_as_a_copys_rest(disk_s, step_s, monkeypatch):
+    monkeypatch.setattr(range_copy, "STEP_ROWS", 1)
+
+    async def fetch(*_):
+        await asyncio.sleep(disk_s)
+        return 1
+
+    async def seconds_per_step():
+        node, now = LoneNode(snapshot_bytes_per_second=STEP_COST_MIN), asyncio.get_running_loop().time
+        source = node.follower()
+        source.store.write(WriteBatch(source.store.applied(), meta={b"%d" % number: b"" for number in range(200)}))
+        monkeypatch.setattr(source.pages, "fetch", fetch)
+        async with node.splits.copies.open(source, [Destination(30, 32, ALL_KEYS)], [layout.META]) as copy:
+            began = now()
+            for _ in range(100):
+                await copy.advance()
+            return (now() - began) / 100
+
+    assert run_virtual(seconds_per_step()) == pytest.approx(step_s, rel=0.02)
