@@ -85,9 +85,11 @@ class Proposals:
     def propose_schema(self) -> None:
         """Propose the wanted definition of the table, if this replica may write and has an older one."""
         replica, wanted = self._replica, self.wanted_schema
-        if wanted is None or not (replica.may_write() or replica.begins_log) or self._hosted.locked:
+        if wanted is None or not (replica.may_write() or replica.begins_log):
             return
         hosted = self._hosted
+        if hosted.locked or hosted.store.keys.missing:  # damage can keep a replica without keys from locking
+            return
         if replica.membership.version >= AHEAD:
             wanted = held_for_setback(self._context.topology(), wanted, hosted.partition_id, replica.membership)
         current = hosted.partition.schema

@@ -45,7 +45,9 @@ OVERLOAD_FAILED: Final = (860156,)
 LAZY_FAILED: Final = (45, 121, 124, 241)
 """The same for `--scenario lazy`."""
 
-SWARM_FAILED: Final = (22, 58, 95, 148, 156, 254, 278, 327, 1021, 1035, 20037, 20095, 20353, 920264, 920289)
+SWARM_FAILED: Final = (
+    22, 58, 95, 148, 156, 254, 278, 327, 1021, 1035, 20037, 20095, 20353, 920264, 920289, 266336131301,
+)  # fmt: skip
 """The same for `--scenario swarm`."""
 
 _FAILED_PLAIN: Final = frozenset((*STORM_FAILED[: STORM_FAILED.index(27476439204) + 1], 37))
