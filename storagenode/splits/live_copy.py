@@ -84,10 +84,8 @@ class LiveCopy:
     async def advance(self) -> None:
         """Copy some rows, and wait for the rate limit and for clients. Raises StoreError."""
         rows, share = self.rows, self._share
-        asked_at = share.clock.boottime()
-        reads = await self._fetch_step(partial(rows.expect_step, scaled=share.step_size))
+        waited_s = await self._fetch_step(partial(rows.expect_step, scaled=share.step_size))
         began = share.clock.boottime()
-        disk_s = began - asked_at if reads else 0.0
         cost = max(rows.step(share.step_size), share.step_size(STEP_COST_MIN))
         share.record(began, share.clock.boottime())
         # A growing replica could outrun the limits. Until `owed` bytes are copied, take extra steps and do not pause.
@@ -106,13 +104,15 @@ class LiveCopy:
         else:
             # The next step will wait about as long for the disk, which is rest too. If not, the rest after it grows.
             rest_s = max(self._pace.charge(cost), share.rest_s(share.clock.boottime()))
-            await asyncio.sleep(max(0.0, rest_s - disk_s))
+            await asyncio.sleep(max(0.0, rest_s - waited_s))
 
-    async def _fetch_step(self, forecast: Forecast) -> int:
-        """Fetch the pages of a step, and return the number of reads. Raises as `check` does."""
-        reads = await self._hosted.pages.fetch(self._hosted.store, forecast)
+    async def _fetch_step(self, forecast: Forecast) -> float:
+        """Fetch the pages of a step, and return the seconds that this has waited. Searching for them is no waiting."""
+        pages, clock = self._hosted.pages, self._share.clock
+        began, searched_s = clock.boottime(), pages.total_search_s
+        await pages.fetch(self._hosted.store, forecast)
         self.check()
-        return reads
+        return max(0.0, clock.boottime() - began - (pages.total_search_s - searched_s))
 
     async def _fetch_mirrored(self, batch: WriteBatch) -> None:
         for side, each in enumerate(self.staged):

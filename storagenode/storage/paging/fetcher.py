@@ -99,6 +99,8 @@ class PageFetcher:
         self.waits = dict.fromkeys(FetchPurpose, 0)
         self.waited_s = dict.fromkeys(FetchPurpose, 0.0)
         self.reads = self.pages_read = 0
+        self.total_search_s = 0.0
+        """How long searches for missing pages have occupied the event loop."""
         self._clock = clock
         self._tasks = tasks
         self._executor = executor
@@ -202,6 +204,7 @@ class PageFetcher:
         if (seconds := self._clock.boottime() - began) and not self._searched_s:
             asyncio.get_running_loop().call_soon(self._begin_turn)
         self._searched_s += seconds
+        self.total_search_s += seconds
         return extents
 
     def _begin_turn(self) -> None:

@@ -26,15 +26,15 @@ async def test_a_plain_copy_gets_no_row_of_a_source_that_becomes_encrypted(encry
         assert copy.valid != encrypts
 
 
-@pytest.mark.parametrize(("disk_s", "step_s"), [(0, 1), (0.7, 1), (3, 3)])
-def test_waiting_for_the_disk_counts_as_a_copys_rest(disk_s, step_s, monkeypatch):
+@pytest.mark.parametrize(("disk_s", "search_s", "step_s"), [(0, 0, 1), (0.7, 0, 1), (3, 0, 3), (0.7, 0.5, 1.5)])
+def test_waiting_for_the_disk_counts_as_a_copys_rest_but_searching_does_not(disk_s, search_s, step_s, monkeypatch):
     monkeypatch.setattr(range_copy, "STEP_ROWS", 1)
 
-    async def fetch(*_):
-        await asyncio.sleep(disk_s)
-        return 1
-
     async def seconds_per_step():
+        async def fetch(*_):
+            await asyncio.sleep(search_s + disk_s)
+            source.pages.total_search_s += search_s
+
         node, now = LoneNode(snapshot_bytes_per_second=STEP_COST_MIN), asyncio.get_running_loop().time
         source = node.follower()
         source.store.write(WriteBatch(source.store.applied(), meta={b"%d" % number: b"" for number in range(200)}))
