@@ -31,7 +31,8 @@ from trizone.toolkit.local.ports import HOST
 TABLE, SCHEMA, ITEMS = "cached", (("pk", "S"), ("sk", "S")), 1_000
 RATIO_MAX = 0.5
 _GET = next(number for number, (name, _) in METHODS.items() if name == "GetItem")
-_NO_OPTIONS = b"\xbf\xff"  # a map of indefinite length, which costs more than null
+_END_OF_MAP = b"\xff"
+_NO_OPTIONS = b"\xbf" + _END_OF_MAP  # a map of indefinite length, which costs more than null
 
 
 @exiting_on_sigterm()
@@ -68,7 +69,7 @@ class _Gets:
         with self._connect() as connection:
             for request, item in zip(self._dax, items, strict=True):
                 connection.sendall(request)
-                assert connection.recv(1 << 16).endswith(item["data"]["S"].encode())
+                assert connection.recv(1 << 16).endswith(item["data"]["S"].encode() + _END_OF_MAP)
 
     def compare(self, connections: int, rounds: int, seconds: float) -> float:
         """Measure all processes of the cluster, with the two ways in turns. Returns the median ratio."""
