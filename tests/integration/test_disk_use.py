@@ -3,7 +3,7 @@
 import json
 import subprocess
 from base64 import b16encode
-from contextlib import closing, contextmanager
+from contextlib import ExitStack, closing, contextmanager
 from random import Random
 from urllib.request import urlopen
 
@@ -28,8 +28,8 @@ GLOBAL = {"GlobalSecondaryIndexes": [{"IndexName": "global", "KeySchema": [BY_OT
 
 
 @contextmanager
-def cluster(data, *settings):
-    with running("--port=0", f"--data={data}", *(f"--set={each}" for each in settings)) as up:
+def cluster(data, *settings, flags=()):
+    with running("--port=0", f"--data={data}", *flags, *(f"--set={each}" for each in settings)) as up:
         endpoint = up.line_with("is ready at ", timeout=120).partition("is ready at ")[2].split()[0]
         with closing(RouterClient(parse_endpoint(endpoint), {})) as api:
             yield api
@@ -73,12 +73,15 @@ def disk_use(target):
     return sorted((each["disk_use"] for each in processes if "disk_use" in each), key=lambda each: each["node"])
 
 
-def settled(data, check, timeout=60):
-    """Wait until each node's bytes add up to its folder's and pass `check`, which asserts. Return the first node's."""
+def settled(data, check, timeout=60, only=None):
+    """Wait until each node's bytes add up to its folder's and pass `check`, which asserts. Return the first node's.
+
+    In a larger cluster, `only` names the three nodes to look at.
+    """
     failures = []
 
     def attempt():
-        nodes = disk_use(f"--data={data}")
+        nodes = [each for each in disk_use(f"--data={data}") if only is None or each["node"] in only]
         try:
             assert len(nodes) == 3
             for node in nodes:
@@ -172,31 +175,49 @@ def test_the_bytes_add_up_after_writes_deletes_and_a_restart(tmp_path, is_large)
         settled(data, assert_deleted)
 
 
-@pytest.mark.rotating
-@pytest.mark.timeout(240)
-def test_changes_count_for_an_index_or_a_region_while_they_wait_for_it(tmp_path):
-    kinds = {"indexed": "for_index", "replicated": "for_region"}
+def assert_changes_wait(data, api, table, kind, faults, only=None):
+    """Write while `faults` hold up a reader. Its changes count as `kind` until they end."""
 
     def assert_waiting(tables):
-        for name, kind in kinds.items():
-            assert 2 * MB < tables[name][kind] < 5 * MB
-            assert tables[name].keys().isdisjoint({"stream", *kinds.values()} - {kind})
+        assert tables[table][kind] == pytest.approx(200 * 6 * 4096, rel=0.1)  # each change fills six pages
+        assert tables[table].keys().isdisjoint({"stream", "for_index", "for_region"} - {kind})
 
     def assert_delivered(tables):
-        assert all(tables[name].get(kind, 0) < MB / 4 for name, kind in kinds.items())
+        assert tables[table].get(kind, 0) < MB / 4
 
+    with ExitStack() as stack:
+        for fault in faults:
+            stack.enter_context(fault)
+        put(api, table, range(200), size=22_000, at_once=4)  # an index would skip overwritten changes
+        settled(data, assert_waiting, only=only)
+    settled(data, assert_delivered, only=only)
+
+
+@pytest.mark.rotating
+@pytest.mark.timeout(240)
+def test_changes_count_for_an_index_while_they_wait_for_it(tmp_path):
+    data = tmp_path / "data"
+    with cluster(data, "partitions_per_table=1", flags=["--nodes-per-zone=2"]) as api:
+        api.create_and_wait(definition("indexed", **GLOBAL))
+        partitions = json.loads(status("--json", f"--data={data}"))["partitions"]
+        nodes = {each["table"]: {replica["node"] for replica in each["replicas"]} for each in partitions}
+        # The index loses its quorum, and the table keeps all its nodes.
+        killed = sorted(nodes["indexed/global"] - nodes["indexed"])[:2]
+        assert len(killed) == 2, nodes
+        kills = [Faults(str(api.endpoint)).kill(each) for each in killed]
+        assert_changes_wait(data, api, "indexed", "for_index", kills, only=nodes["indexed"])
+
+
+@pytest.mark.rotating
+@pytest.mark.timeout(240)
+def test_changes_count_for_a_region_while_they_wait_for_it(tmp_path):
     with running("--port=0", f"--data={tmp_path}/data", "--regions=us-east-1,eu-west-1") as up:
         endpoint, data = up.endpoint(), tmp_path / "data/us-east-1"
         with closing(RouterClient(parse_endpoint(endpoint), {})) as api:
-            api.create_and_wait(definition("indexed", **GLOBAL))
             api.create_and_wait(definition("replicated"))
             api.call("UpdateTable", TableName="replicated", ReplicaUpdates=[{"Create": {"RegionName": "eu-west-1"}}])
             eventually(lambda: api.call("DescribeTable", TableName="replicated")["Table"]["TableStatus"] == "ACTIVE")
-            with Faults(endpoint).stale_index(3600), Faults(endpoint).cut_region():
-                for name in kinds:
-                    put(api, name, [0, 1, 2, 3] * 25, size=22_000, at_once=4)
-                settled(data, assert_waiting)
-            settled(data, assert_delivered)
+            assert_changes_wait(data, api, "replicated", "for_region", [Faults(endpoint).cut_region()])
 
 
 @pytest.mark.slow
