@@ -37,6 +37,7 @@ def test_the_searches_of_many_fetches_are_spread_over_turns(purpose):
         fetcher = PageFetcher(clock, Tasks(), SimulatedExecutor(Random(1)), list, lambda: None, lambda: 0)
         count_turns()
         await asyncio.gather(*(fetch(fetcher) for _ in range(FETCHES)))
+        assert fetcher.total_search_s == pytest.approx(clock.boottime())  # only searches move this clock
 
     run_virtual(story())
     assert sum(searches) == FETCHES
