@@ -5,7 +5,8 @@ snapshot, or a checkpoint whose record says that it is relied on. A split's chil
 that has the child's rows.
 
 A replica *owes* a base from the moment that it has one, so one that awaits its first copy owes none. Damage that a test
-has injected cancels the debt, until the damaged file is gone and the replica has a base again.
+has injected cancels the debt, until the damaged file is gone and the replica has a base again. A node that a recovery
+has given up owes nothing once it moves its files aside, since every later start finishes that move.
 """
 
 from __future__ import annotations
@@ -243,12 +244,15 @@ class Durability:
 
     def _fail(self, replica: _Replica, error: NoBaseError) -> None:
         owed, replica.owes = replica.owes, False
-        if owed and not _answers_only_for_its_log(replica, self._catalog):
+        if owed and not self._is_setting_aside() and not _answers_only_for_its_log(replica, self._catalog):
             positions = replica.log.positions
             self._report(
                 f"a power cut would lose partition {replica.partition}: its log goes from {positions.first} to "
                 f"{positions.last}, no snapshot reaches that, and {error}"
             )
+
+    def _is_setting_aside(self) -> bool:
+        return any(path.startswith("data/set-aside-unfinished/") for path in self._disk.files())
 
     def _catalog(self) -> Topology:
         """Return the saved catalog, without a call that a fault could strike."""
