@@ -51,6 +51,9 @@ def run_founding(seed: int, tell: Story) -> list[str]:
         async def main() -> None:
             try:
                 await started(cluster)
+                # A CreateTable that still waited for an agreed time would come seconds after the story's fault.
+                for member in (cluster.auto_admin, *cluster.routers):
+                    assert await until(member.agreed_clock.may_stamp, 20)
                 await tell(world)
                 cluster.network.mend()
                 cluster.start()
