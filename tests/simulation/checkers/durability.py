@@ -34,6 +34,8 @@ from trizone.storagenode.replicas.orders import is_log_only
 from trizone.storagenode.state.lineage import decode_seal, is_seal
 from trizone.storagenode.storage.catalog_copy import FILE_NAME, load_catalog
 
+SETTING_ASIDE = "data/set-aside-unfinished/"
+
 
 @dataclass(eq=False)
 class _Replica:
@@ -102,6 +104,9 @@ class Durability:
             self._log.read_frames()
         elif not path or path.startswith((LOG, SNAPSHOTS)):
             paths = self._disk.files()
+            if any(each.startswith(SETTING_ASIDE) for each in paths):  # the next log is another node's
+                self._log, self._replicas = DurableLog(self._disk), {}
+                return
             self._log.read_names([each for each in paths if each.startswith(LOG)])
             has_other_snapshots = self._read_snapshots([each for each in paths if each.startswith(SNAPSHOTS)])
         else:
@@ -244,15 +249,12 @@ class Durability:
 
     def _fail(self, replica: _Replica, error: NoBaseError) -> None:
         owed, replica.owes = replica.owes, False
-        if owed and not self._is_setting_aside() and not _answers_only_for_its_log(replica, self._catalog):
+        if owed and not _answers_only_for_its_log(replica, self._catalog):
             positions = replica.log.positions
             self._report(
                 f"a power cut would lose partition {replica.partition}: its log goes from {positions.first} to "
                 f"{positions.last}, no snapshot reaches that, and {error}"
             )
-
-    def _is_setting_aside(self) -> bool:
-        return any(path.startswith("data/set-aside-unfinished/") for path in self._disk.files())
 
     def _catalog(self) -> Topology:
         """Return the saved catalog, without a call that a fault could strike."""
