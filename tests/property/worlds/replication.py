@@ -78,6 +78,7 @@ class Node:
         self.leads = {peer: LeaderBeats(self.incarnation << 32) for peer in self.peers}
         self.follows = {peer: FollowerBeats(world.timing, world.random) for peer in self.peers}
         self.lane_busy: dict[int, int] = {}
+        self.lane_epochs: dict[int, int] = {}
         self.flushing = self.applying = False
         self.timer_at = float("inf")
         self.commit_told = self.commit_checked = 0
@@ -218,7 +219,8 @@ class Node:
                         if self.world.places[peer.replica] == sender:
                             member.perform(member.replica.sending.not_followed(peer.replica))
             case _:
-                if isinstance(content, AppendReply):
+                # Real lanes number their batches, so a late reply from an older epoch never passes for this one.
+                if isinstance(content, AppendReply) and content.epoch >= self.lane_epochs.get(content.sender, 0):
                     self.lane_busy.pop(content.sender, None)
                 member.perform(member.replica.step(content, self.now))
 
@@ -258,6 +260,7 @@ class Node:
                 append = member.append_for(peer, self.world.random.choice((1, 200, 1 << 20)))
                 if append is not None:
                     token = self.lane_busy[peer] = next(self.world.ties)
+                    self.lane_epochs[peer] = append.epoch
                     self.world.send(self.number, self.world.places[peer], append)
                     self.later(LANE_TIMEOUT, partial(self.lane_timeout, peer, token))
 
