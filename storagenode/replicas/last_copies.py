@@ -1,7 +1,8 @@
 """Keeps a replica that has a drop order for as long as the replicas that replaced it may all be lost.
 
 A node that was away returns to such orders. If the other zones are gone by then, its old replicas are all that a
-recovery can continue from.
+recovery can continue from. A split's parent also stays until its children on this node could survive a power cut
+without it.
 """
 
 from __future__ import annotations
@@ -19,6 +20,7 @@ from trizone.cluster.wire import node_pb2
 from trizone.replication.lease import NEVER
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.node_parts import NodeParts
+from trizone.storagenode.replicas.states import StorePurpose
 
 ASK_INTERVAL_S: Final = 2.0
 """How often a node is asked, how long it may take, and how long its answer counts."""
@@ -32,12 +34,18 @@ class LastCopies:
         self._follow_again = follow_again
         self._answered_at: dict[int, float] = {}  # by node
         self._waiting: dict[int, set[int]] = {}  # the partitions, by the node that is being asked
+        self._parents: set[int] = set()  # those that wait for their children
 
     def may_go(self, hosted: HostedReplica, record: Partition) -> bool:
-        """Return whether most nodes of each successor have just answered. Otherwise ask them."""
+        """Return whether no child relies on it, and most nodes of each successor have just answered. Else ask them."""
         topology = self._parts.topology()
         if record.table not in topology.tables:
             return True
+        if self._backs_children(hosted, record):
+            if record.id not in self._parents:
+                self._parents.add(record.id)
+                self._parts.tasks.essential(self._follow_later(record.id))
+            return False
         has_no_items = hosted.replica.log_only or not hosted.replica.last_position or hosted.partition.split is not None
         if has_no_items or topology.required_level < Feature.RECOVERIES:
             return True
@@ -50,6 +58,20 @@ class LastCopies:
                     self._waiting.setdefault(node, set()).add(record.id)
                 return False
         return True
+
+    def _backs_children(self, hosted: HostedReplica, record: Partition) -> bool:
+        """Return whether this is a sealed parent whose rows may be the only durable state of a child here."""
+        split = hosted.partition.split
+        if split is None or hosted.splitting.children_durable or hosted.partition.lineage.released_at:
+            return False
+        if record.state is PartitionState.DROPPED and not record.children:  # no order names them: they go with it
+            return False
+        return hosted.allows(StorePurpose.COPY) and any(map(self._parts.replicas.get, split.children))
+
+    async def _follow_later(self, parent: int) -> None:
+        await asyncio.sleep(ASK_INTERVAL_S)
+        self._parents.remove(parent)
+        self._follow_again([parent])
 
     def _has_answered(self, node: int) -> bool:
         age = self._parts.clock.boottime() - self._answered_at.get(node, NEVER)

@@ -33,7 +33,7 @@ SPLITS_FAILED: Final = (810011,)
 TRIGGERS_FAILED: Final = (297859865000, 359463160100)
 """The same for `--scenario triggers`."""
 
-VECTORS_FAILED: Final = (820043,)
+VECTORS_FAILED: Final = (4, 820043)
 """The same for `--scenario vectors`."""
 
 ENCRYPTION_FAILED: Final = (820077, 840079, 920134)
