@@ -140,7 +140,7 @@ class Adoption:
         try:
             self.check()
             yield
-        except (ApiError, NotLeader, LeadershipLost):
+        except ApiError, NotLeader, LeadershipLost:
             raise
         except OSError as error:  # such as a full disk
             _log.error("%s: %s", failure, error)

@@ -30,7 +30,7 @@ class LauncherClient:
             reader, writer = self._connection = self._connection or await self._connect()
             writer.write(msgspec.json.encode(nodes) + b"\n")
             reply = msgspec.json.decode(await reader.readline(), type=FaultReply)
-        except (OSError, msgspec.DecodeError):
+        except OSError, msgspec.DecodeError:
             self.close()
             if nodes.killed or nodes.killable:
                 raise FaultError("Only trizone up can kill and start nodes; use freeze, or your supervisor.") from None

@@ -408,7 +408,7 @@ class AutoAdmin:
             self._streams[stream] = None
             try:
                 await serve(stream)
-            except (NotLeader, LeadershipLost):
+            except NotLeader, LeadershipLost:
                 _log.debug("a stream ends, as this member leads no longer")
             except OSError as error:
                 _log.warning("a stream ends, as its change could not be saved: %s", error)

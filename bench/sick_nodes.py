@@ -74,7 +74,7 @@ class RouterConnections:
         try:
             async with asyncio.timeout(TIMEOUT_S):
                 has_succeeded = await self._exchange(request)
-        except (OSError, EOFError):  # a timeout is an OSError
+        except OSError, EOFError:  # a timeout is an OSError
             return math.inf
         return time.perf_counter() - began if has_succeeded else math.inf
 

@@ -59,7 +59,7 @@ class Functions:
                     self.records[name] += len(orjson.loads(body)["Records"]) if body else 1
                     self.called.set()
                 writer.write(b"HTTP/1.1 200 OK\r\n" + answer)
-        except (asyncio.IncompleteReadError, ConnectionError, asyncio.CancelledError):
+        except asyncio.IncompleteReadError, ConnectionError, asyncio.CancelledError:
             writer.close()
 
     async def until(self, name: str, count: int) -> None:

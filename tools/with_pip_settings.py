@@ -73,7 +73,7 @@ def main() -> None:
     try:
         settings = parse_settings(sys.stdin.read())
         environment = uv_environment(settings, os.environ)
-    except (ValueError, SyntaxError):
+    except ValueError, SyntaxError:
         sys.exit("The settings of pip cannot be passed to uv.")
     os.execvpe(sys.argv[1], [*sys.argv[1:], *uv_options(settings)], environment)
 

@@ -15,7 +15,7 @@ from concurrent.futures import Future
 from functools import cached_property
 from pathlib import Path
 from types import TracebackType
-from typing import TYPE_CHECKING, Any, Literal, Self, TypeVar
+from typing import TYPE_CHECKING, Any, Literal, Self
 
 import uvloop
 
@@ -66,7 +66,6 @@ START_TIMEOUT_S = 10.0
 STOP_TIMEOUT_S = 10.0
 EXCHANGE_INTERVAL_S = 0.1
 """Shorter than a real replicator's interval, so that a test gets its global table sooner."""
-_Result = TypeVar("_Result")
 _NOT_RUNNING = "the cluster is not running; use it as a context manager"
 
 
@@ -342,13 +341,13 @@ class Cluster:
         variables = {"AWS_ACCESS_KEY_ID": key, "AWS_SECRET_ACCESS_KEY": secret, "AWS_REGION": region}
         return RouterClient(parse_endpoint(self.endpoint_in(region)), variables | {"AWS_SESSION_TOKEN": ""})
 
-    def _with_triggers(self, use: Callable[[RouterTriggers], _Result]) -> _Result:
+    def _with_triggers[Result](self, use: Callable[[RouterTriggers], Result]) -> Result:
         return self._on_loop(lambda: use(self._services.router.triggers))
 
-    def _on_loop(self, function: Callable[[], _Result]) -> _Result:
+    def _on_loop[Result](self, function: Callable[[], Result]) -> Result:
         """Call `function` on the cluster's thread, which owns the services' state, and return its result."""
 
-        async def work() -> _Result:
+        async def work() -> Result:
             return function()
 
         return self._command(work)
@@ -409,12 +408,12 @@ class Cluster:
         """Stop the cluster without blocking the caller's event loop."""
         await asyncio.to_thread(self.close)
 
-    def _command(self, work: Callable[[], Awaitable[_Result]]) -> _Result:
+    def _command[Result](self, work: Callable[[], Awaitable[Result]]) -> Result:
         """Run `work` on the cluster's loop, after earlier commands, and wait for it."""
         if self._endpoint is None or self._loop is None:
             raise RuntimeError(_NOT_RUNNING)
 
-        async def in_turn() -> _Result:
+        async def in_turn() -> Result:
             async with self._command_lock:
                 return await work()
 

@@ -10,7 +10,7 @@ import asyncio
 from collections.abc import Callable, Coroutine, Iterator
 from contextlib import closing, contextmanager
 from itertools import count
-from typing import TYPE_CHECKING, Any, TypeVar, Unpack
+from typing import TYPE_CHECKING, Any, Unpack
 
 from trizone.dynamo.errors import ApiError
 from trizone.testing.handlers import attachment
@@ -23,8 +23,6 @@ if TYPE_CHECKING:
     from trizone.router.embedding import RouterTriggers
 
 __all__ = ["MappingOptions", "TriggerError", "Triggers"]
-
-_Result = TypeVar("_Result")
 
 
 class TriggerError(Exception):
@@ -136,7 +134,7 @@ class Triggers:
             except ApiError as error:
                 raise (ValueError if error.status < 500 else RuntimeError)(error.message) from None
 
-    def _run(self, work: Callable[[ClusterFunctions], Coroutine[Any, Any, _Result]]) -> _Result:
+    def _run[Result](self, work: Callable[[ClusterFunctions], Coroutine[Any, Any, Result]]) -> Result:
         """Run `work` on the cluster's event loop, and return its result.
 
         It does not take a turn among the cluster's commands, because a trigger's function may use those meanwhile.

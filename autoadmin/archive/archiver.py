@@ -126,7 +126,7 @@ class Archiver:
             if self._claim is not None and self._claim.divergence:
                 await self._fork(self._claim)
             self._problem = ""
-        except (NotLeader, LeadershipLost):
+        except NotLeader, LeadershipLost:
             return
         except Exception as error:  # the control plane must outlive any failure of the archive
             if not self._problem:

@@ -13,7 +13,7 @@ import asyncio
 import contextlib
 from collections.abc import Callable
 from functools import partial
-from typing import Final, TypeVar
+from typing import Final
 
 from msgspec.structs import replace
 
@@ -30,7 +30,6 @@ from trizone.cluster.archive.records import BACKUPS, OWN, ROOTS, ArchiveRoot, Fo
 from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.objects.store import NoSuchKeyError, StoreUnavailableError
 
-T = TypeVar("T")
 LARGE_BYTES: Final = 4 << 20
 """A cluster backup is this large only with many stacks."""
 
@@ -128,6 +127,6 @@ async def inherit_cluster_backups(claim: FolderClaim, topology: Topology) -> Non
                 own.add(name)
 
 
-async def _without_blocking(work: Callable[[], T], size: int) -> T:
+async def _without_blocking[T](work: Callable[[], T], size: int) -> T:
     """Do the work on a large document in a thread, because auto-admin would lose its lease meanwhile."""
     return await asyncio.to_thread(work) if size > LARGE_BYTES else work()

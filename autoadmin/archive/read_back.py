@@ -53,7 +53,7 @@ class ReadBack:
         self._position = ALL_KEYS.low
         self._since = 0  # the time of the count on which this one builds, if any
         self._unread: list[Run] | None = None  # new runs that the count passes over; None before the first step
-        self._tallies: AsyncGenerator[Tally, None] | None = None  # the suspended reader
+        self._tallies: AsyncGenerator[Tally] | None = None  # the suspended reader
         self._steps = 0
         self._known_damage = writer.saved.damaged
 
@@ -127,7 +127,7 @@ class ReadBack:
         if lost := await TableCheck(self._writer.folder, read_data=False).damaged(runs):
             raise ArchiveDamagedError(lost[0].name)
 
-    def _open(self) -> AsyncGenerator[Tally, None]:
+    def _open(self) -> AsyncGenerator[Tally]:
         folder, keys = self._writer.folder, KeyRange(self._position, ALL_KEYS.high)
         if self._since:
             return tally_changes(folder, self.contents, Period(self._since + 1, self.contents.time), keys)

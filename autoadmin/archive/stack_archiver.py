@@ -66,7 +66,7 @@ class StackArchiver:
                     await self._copy_changed(table)
                     await self._delete_unlisted()
                 self.problem = ""
-            except (NotLeader, LeadershipLost, DivergedError):
+            except NotLeader, LeadershipLost, DivergedError:
                 pass  # the archiver ends this task
             except (ApiError, ObjectStoreError) as error:
                 if not self.problem:

@@ -277,7 +277,7 @@ class TableArchiver:
             except GapError as gap:
                 await self._handle_gap(gap)
                 return
-            except (ApiError, StoreFullError, ArchiveKeyError):
+            except ApiError, StoreFullError, ArchiveKeyError:
                 await self._maintain()  # the other partitions go on adding runs, and only pruning frees space
                 raise
         if waiting and self._must_verify:
@@ -353,7 +353,7 @@ class TableArchiver:
         """
         try:
             await self._backups.step(self._needs())
-        except (StoreFullError, ArchiveKeyError):
+        except StoreFullError, ArchiveKeyError:
             await self._run_upkeep()
             raise
         finally:

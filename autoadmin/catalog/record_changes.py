@@ -15,7 +15,7 @@ from trizone.cluster.archive.records import BACKUPS, DELETED_BACKUPS, OWN, ROOTS
 from trizone.cluster.catalog.conflict import Conflict
 from trizone.cluster.catalog.jobs import JOBS, Job
 from trizone.cluster.catalog.mappings import MAPPINGS, check_room
-from trizone.cluster.catalog.records import CatalogRecord, RecordKind, Value, find_record
+from trizone.cluster.catalog.records import CatalogRecord, RecordKind, find_record
 from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.features import Feature
 from trizone.dynamo.errors import limit_exceeded, not_upgraded, validation
@@ -26,7 +26,7 @@ RUNNING_JOBS_MAX = 1_000
 """The most jobs of one kind that may run at a time."""
 
 
-def with_records(
+def with_records[Value](
     catalog: Catalog, kind: RecordKind[Value], values: Mapping[str, Value | None], base: CatalogChange | None = None
 ) -> CatalogChange | None:
     """Store values by id, atomically with the change `base`. None deletes. Returns `base` if all are stored already.

@@ -257,7 +257,7 @@ class AdminMember:
             try:
                 stored = await self.log.load()
                 break
-            except (OSError, StateError):
+            except OSError, StateError:
                 _log.exception("the state cannot be read")
         if self.record.flushes < self.attester.roll_call.flushes:
             raise damaged(self._settings.data, "it has lost its last writes")

@@ -162,7 +162,7 @@ class Peer:
         try:
             answer = await self._host.transport.call(self.address, METHOD, frame.SerializeToString(), timeout)
             reply = members_pb2.Reply.FromString(answer)
-        except (TransportError, DecodeError, OSError):
+        except TransportError, DecodeError, OSError:
             return None
         if not reply.replica:
             return None  # of another cluster

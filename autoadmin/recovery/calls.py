@@ -91,7 +91,7 @@ class RecoveryCalls:
             reply = admin_pb2.RecoveryReply(report=msgspec.json.encode(report))
         except RecoveryRefusedError as refusal:
             reply = admin_pb2.RecoveryReply(error_message=str(refusal), patience_s=refusal.patience_s)
-        except (NotLeader, LeadershipLost):
+        except NotLeader, LeadershipLost:
             reply = admin_pb2.RecoveryReply(error_message=_ELECTING, patience_s=LONG_PATIENCE_S)
         except ApiError as error:
             reply = admin_pb2.RecoveryReply(error_message=error.message)

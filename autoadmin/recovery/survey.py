@@ -54,5 +54,5 @@ async def _report_at(transport: Transport, cluster_id: str, address: str) -> nod
         if error.cause == RefusalCause.COPY:  # the node runs, and follows another auto-admin
             raise RecoveryRefusedError(str(error), BRIEF_PATIENCE_S) from None
         return node_pb2.Report()
-    except (TransportError, OSError):
+    except TransportError, OSError:
         return node_pb2.Report()

@@ -40,7 +40,7 @@ def decode_baseline(text: str) -> Baseline:
         document = json.loads(text)
         baseline: Baseline = document["counts"]
         is_intact = document["checksum"] == _checksum(baseline)
-    except (ValueError, KeyError):
+    except ValueError, KeyError:
         is_intact = False
     if not is_intact:
         raise CostError("baseline.json was edited: restore it, and add a change with its reason to budgets.toml.")

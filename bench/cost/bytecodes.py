@@ -7,7 +7,6 @@ from collections import Counter
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from types import FrameType
-from typing import Any
 
 
 class _Function:
@@ -19,11 +18,6 @@ class _Function:
         self.name = f"{module}:{self.code.co_qualname}"
         self.is_ignored = module == __name__ or module.startswith(ignored_modules)
         self.bytecodes = 0
-
-    def trace(self, _frame: FrameType, event: str, _argument: object) -> None:
-        """Count an event of `sys.settrace`."""
-        if event == "opcode":
-            self.bytecodes += 1
 
 
 class BytecodeCounter:
@@ -46,50 +40,28 @@ class BytecodeCounter:
         self._functions[id(function.code)] = function
         return function
 
-    if sys.version_info >= (3, 12):
+    @contextmanager
+    def counting(self) -> Iterator[None]:
+        """Count within the block, through `sys.monitoring`."""
+        monitoring = sys.monitoring
+        tool = monitoring.PROFILER_ID
+        monitoring.use_tool_id(tool, __name__)
+        monitoring.register_callback(tool, monitoring.events.INSTRUCTION, self._instruction_callback())
+        monitoring.set_events(tool, monitoring.events.INSTRUCTION)
+        try:
+            yield
+        finally:
+            monitoring.set_events(tool, monitoring.events.NO_EVENTS)
+            monitoring.free_tool_id(tool)
 
-        @contextmanager
-        def counting(self) -> Iterator[None]:
-            """Count within the block, through `sys.monitoring`."""
-            monitoring = sys.monitoring
-            tool = monitoring.PROFILER_ID
-            monitoring.use_tool_id(tool, __name__)
-            monitoring.register_callback(tool, monitoring.events.INSTRUCTION, self._instruction_callback())
-            monitoring.set_events(tool, monitoring.events.INSTRUCTION)
-            try:
-                yield
-            finally:
-                monitoring.set_events(tool, monitoring.events.NO_EVENTS)
-                monitoring.free_tool_id(tool)
+    def _instruction_callback(self) -> Callable[[object, int], None]:
+        """Return a callback that looks a function up only when another one runs, which saves much of its time."""
+        function = self._add(sys._getframe())
 
-        def _instruction_callback(self) -> Callable[[object, int], None]:
-            """Return a callback that looks a function up only when another one runs, which saves much of its time."""
-            function = self._add(sys._getframe())
+        def count(code: object, _offset: int) -> None:
+            nonlocal function
+            if code is not function.code:
+                function = self._functions.get(id(code)) or self._add(sys._getframe(1))
+            function.bytecodes += 1
 
-            def count(code: object, _offset: int) -> None:
-                nonlocal function
-                if code is not function.code:
-                    function = self._functions.get(id(code)) or self._add(sys._getframe(1))
-                function.bytecodes += 1
-
-            return count
-
-    else:
-
-        @contextmanager
-        def counting(self) -> Iterator[None]:
-            """Count in the functions that are called or resumed within the block."""
-            previous = sys.gettrace()
-            sys.settrace(self._trace_call)
-            try:
-                yield
-            finally:
-                sys.settrace(previous)
-
-        def _trace_call(self, frame: FrameType, _event: str, _argument: object) -> Callable[..., Any] | None:
-            function = self._functions.get(id(frame.f_code)) or self._add(frame)
-            if function.is_ignored:
-                return None
-            frame.f_trace_lines = False
-            frame.f_trace_opcodes = True
-            return function.trace
+        return count

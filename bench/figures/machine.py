@@ -51,5 +51,5 @@ def _commit() -> str:
     command = ["git", "rev-parse", "--short=8", "HEAD"]
     try:
         return subprocess.check_output(command, cwd=ROOT, text=True, stderr=subprocess.DEVNULL).strip()
-    except (OSError, subprocess.CalledProcessError):
+    except OSError, subprocess.CalledProcessError:
         return "unknown"

@@ -9,7 +9,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Iterat
 from contextlib import asynccontextmanager, closing, suppress
 from hashlib import shake_128
 from itertools import cycle
-from typing import Any, TypeAlias, TypeVar
+from typing import Any, TypeAlias
 from urllib.parse import urlsplit
 
 import orjson
@@ -30,7 +30,6 @@ _SCRAMBLE = 0x9E3779B97F4A7C15  # odd, so different numbers have different keys
 _UNSCRAMBLE = pow(_SCRAMBLE, -1, 2**64)
 
 Post: TypeAlias = Callable[[str, dict[str, Any]], Awaitable[dict[str, Any]]]
-_Task = TypeVar("_Task")
 
 
 class WrongItemsError(Exception):
@@ -108,7 +107,7 @@ class Items:
 
         try:
             await each_task(endpoint, batches(self.present, WRITE_BATCH), put)
-        except (OSError, EOFError):
+        except OSError, EOFError:
             if not was_cut:
                 raise
         return self.present[:sent]
@@ -188,7 +187,7 @@ class Items:
         return {item["pk"]["S"]: item for item in answer["Responses"][self.table]}
 
 
-async def each_task(endpoint: str, tasks: Iterable[_Task], work: Callable[[Post, _Task], Awaitable[None]]) -> None:
+async def each_task[Task](endpoint: str, tasks: Iterable[Task], work: Callable[[Post, Task], Awaitable[None]]) -> None:
     """Do the tasks on `CONNECTIONS` connections. Raise the first error once all have ended, so no answer is missed."""
     left = iter(tasks)
 

@@ -114,7 +114,7 @@ class _Clients:
         try:
             async with asyncio.timeout(TIMEOUT_S), self._room:
                 has_failed = await self._send(request) != 200
-        except (OSError, asyncio.IncompleteReadError):
+        except OSError, asyncio.IncompleteReadError:
             has_failed = True
         self._samples.append(Sample(kind, due_at, time.monotonic() - due_at, has_failed))
 

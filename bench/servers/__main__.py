@@ -37,7 +37,7 @@ def _source(checkout: str, folder: Path, parser: argparse.ArgumentParser) -> Pat
 
 def _measure(
     sources: dict[str, Path], options: argparse.Namespace, folder: Path
-) -> Generator[tuple[str, str, Figures], None, None]:
+) -> Generator[tuple[str, str, Figures]]:
     """Load the data with the first checkout or with each, and yield each measurement with its checkout and name."""
     host = IsolatedHost(folder)
     install_opener(build_opener(ProxyHandler({})))  # the namespace has no route to a proxy

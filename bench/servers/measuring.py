@@ -46,7 +46,7 @@ class ServerRound:
     source: Path
     number: int
 
-    def run(self, names: Sequence[str]) -> Generator[tuple[str, Figures], None, None]:
+    def run(self, names: Sequence[str]) -> Generator[tuple[str, Figures]]:
         """Measure the loads among `names` on one cluster, and each of the others on its own."""
         if loads := [name for name in LOADS if name in names]:
             with self._started("loads") as counters:

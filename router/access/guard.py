@@ -152,7 +152,7 @@ class Guard:
             is_allowed = key.account.admin or is_cached(key.account, operation, body, topology)
             if not is_allowed and check_access(key.account, operation, body, topology, metadata, self._region):
                 return None
-        except (ApiError, UnknownTable):
+        except ApiError, UnknownTable:
             return None
         return Principal(access_key, key.account, metadata)
 

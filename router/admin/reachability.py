@@ -78,6 +78,6 @@ class Reachability:
     async def _answers(self, node: NodePlace) -> bool:
         try:
             await self._transport.call(node.address, _METHOD, b"", STALE_SECONDS, Envelope(node.id))
-        except (TransportError, OSError):
+        except TransportError, OSError:
             return False
         return True

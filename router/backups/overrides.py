@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 
 from msgspec.structs import replace
 
@@ -14,8 +14,6 @@ from trizone.api.tables.vector_checks import check_vector_table
 from trizone.dynamo.definition.members import index_of, used_attributes
 from trizone.dynamo.errors import ApiError, validation
 from trizone.dynamo.table import Index, Table, Throughput
-
-_Owner = TypeVar("_Owner", Table, Index)
 
 
 class _Billing(NamedTuple):
@@ -91,9 +89,9 @@ def _check_indexes(table: Table) -> None:
         check_projected(table.indexes)
 
 
-def _with_capacity(
-    owner: _Owner, billing: _Billing, units: dict[str, int] | None, maxima: dict[str, int] | None
-) -> _Owner:
+def _with_capacity[Owner: (Table, Index)](
+    owner: Owner, billing: _Billing, units: dict[str, int] | None, maxima: dict[str, int] | None
+) -> Owner:
     """Return the table or index with the requested provisioned `units` or on-demand `maxima`.
 
     Omitted values stay as in the source. A maximum of -1 means that there is none.

@@ -102,7 +102,7 @@ async def _check_key(folder: TableFolder, source: ArchivedPeriod) -> None:
     try:
         async with asyncio.timeout(KEY_CHECK_S):
             keys = (await folder.contents(source)).keys
-    except (ObjectStoreError, TimeoutError):
+    except ObjectStoreError, TimeoutError:
         return
     try:
         await folder.cipher(keys)

@@ -9,7 +9,7 @@ A new API is a folder in `apis/` that defines an `Api`, and one entry in `apis/r
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping
-from typing import Any, AnyStr, Final, Literal, Protocol, TypeAlias
+from typing import Any, Final, Literal, Protocol, TypeAlias
 
 import msgspec
 import orjson
@@ -148,6 +148,6 @@ def operations_by_target(apis: Iterable[Api]) -> Mapping[bytes, Operation]:
     return _lazily({f"{prefix}.{name}".encode(): (api, name) for api, prefix in prefixes.items() for name in api.specs})
 
 
-def _lazily(names: Mapping[AnyStr, tuple[Api, str]]) -> Mapping[AnyStr, Operation]:
+def _lazily[Key: (str, bytes)](names: Mapping[Key, tuple[Api, str]]) -> Mapping[Key, Operation]:
     """Return a mapping that builds each operation from its API and name on first use."""
     return LazyMapping(names, lambda key: Api.operation(*names[key]))

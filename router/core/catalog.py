@@ -11,7 +11,6 @@ from __future__ import annotations
 
 from collections.abc import Callable, Container, Iterable, Mapping
 from types import MappingProxyType
-from typing import TypeVar
 
 from trizone.api.table_names import table_name
 from trizone.cluster.catalog.topology import Topology
@@ -28,7 +27,6 @@ from trizone.dynamo.table import KeyRefusal, Table
 from trizone.router.core.catalog_proof import CatalogProof
 
 _UNUSABLE = ("CREATING", "DELETING")
-_Found = TypeVar("_Found")
 
 
 def unproven() -> ApiError:
@@ -97,7 +95,7 @@ class RouterCatalog(CatalogClient):
         if self._topology is known:
             raise denial if self.proof.covers(arrived_at) else unproven()
 
-    async def look_up(self, find: Callable[[], _Found]) -> _Found:
+    async def look_up[Found](self, find: Callable[[], Found]) -> Found:
         """Return the result of `find`, and reconsider its denials. This is for callers that are no request's plan."""
         arrived_at = self._clock.boottime()
         while True:

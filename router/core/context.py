@@ -9,7 +9,7 @@ from __future__ import annotations
 from functools import partial
 from hashlib import blake2b
 from struct import Struct
-from typing import TYPE_CHECKING, Any, NoReturn, TypeVar
+from typing import TYPE_CHECKING, Any, NoReturn
 from uuid import UUID
 
 import msgspec
@@ -33,7 +33,6 @@ if TYPE_CHECKING:
     from trizone.router.core.catalog import RouterCatalog
     from trizone.router.core.principal import Principal
 
-_Result = TypeVar("_Result")
 _new_hash = blake2b(digest_size=8).copy  # faster than the constructor
 _pack_length = Struct(">I").pack
 
@@ -99,7 +98,7 @@ class RequestContext(msgspec.Struct, kw_only=True):
         """Return the plan that the steps make, or for a large request one that runs them later. Raises ApiError."""
         return UnfinishedPlan(partial(self.steps.run, steps), self.executor) if self.is_large else at_once(steps)
 
-    async def compute(self, steps: Steps[_Result]) -> _Result:
+    async def compute[Result](self, steps: Steps[Result]) -> Result:
         """Return the steps' result. Only a large request pauses between them."""
         return await self.steps.run(steps) if self.is_large else at_once(steps)
 

@@ -46,7 +46,7 @@ class JsonPieces:
         """Return the text's value. Raises orjson.JSONDecodeError."""
         try:
             return (yield from self._value(memoryview(text), 0))
-        except (ValueError, msgspec.DecodeError, RecursionError):  # it is invalid, or repeats a name
+        except ValueError, msgspec.DecodeError, RecursionError:  # it is invalid, or repeats a name
             pass
         yield from self.release()
         return orjson.loads(text)

@@ -29,7 +29,7 @@ class LeaseSteps:
         self._steps.pop(lease, None)
         try:
             step = msgspec.json.decode(body, type=LeaseRenewal).step
-        except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):
+        except msgspec.DecodeError, UnicodeDecodeError, RecursionError:
             return
         if step:
             self._steps[lease] = self._clock.boottime() + LEASE_S, step[:STEP_LENGTH_MAX]

@@ -31,7 +31,7 @@ class RegionEndpoint(NamedTuple):
             return self.url
         try:
             return msgspec.json.decode(Path(self.folder, "run.json").read_bytes(), type=_RunningRegion).endpoint
-        except (OSError, ValueError, msgspec.DecodeError):
+        except OSError, ValueError, msgspec.DecodeError:
             return ""
 
 

@@ -66,7 +66,7 @@ def unwrap_request(request: HttpRequest, region: str, folder: str, token: str, *
         head = msgspec.json.decode(text, type=_ForwardedHead)
         method, target = head.method.encode("latin-1"), head.target.encode("latin-1")
         headers = {name.encode("latin-1"): value.encode("latin-1") for name, value in head.headers.items()}
-    except (msgspec.DecodeError, UnicodeError, RecursionError):
+    except msgspec.DecodeError, UnicodeError, RecursionError:
         raise ForwardingError("the forwarded request is malformed") from None
     if head.region != region:
         raise ForwardingError(f"its endpoint belongs to the region {region}")

@@ -116,7 +116,7 @@ class JobRunner:
             if job is not None and current and job.running and job.owner == self._owner:
                 self._runs[job_id] = JobRun(job_id, job, self._context)
                 await _run_to_end(self._runs[job_id], self._workers[job.kind])
-        except (ClaimLostError, ApiError):
+        except ClaimLostError, ApiError:
             _log.debug("job %s is not claimed: auto-admin is down, or another router has it", job_id)
             await asyncio.sleep(HEARTBEAT_S)
         finally:
@@ -167,7 +167,7 @@ async def _with_retries(run: JobRun, work: Callable[[JobRun], Awaitable[None]]) 
                 run.job = replace(run.job, damaged_object=error.name)
         except ApiError as error:
             failure, transient = JobFailedError(error.type, error.message), error.status >= 500
-        except (JobFailedError, ClaimLostError):
+        except JobFailedError, ClaimLostError:
             raise
         except Exception as error:
             _log.exception("job %s failed", run.id)

@@ -12,7 +12,7 @@ from collections import deque
 from collections.abc import Hashable, Iterator
 from dataclasses import dataclass, field
 from math import inf
-from typing import Final, Generic, TypeVar
+from typing import Final
 
 FLOW_WEIGHT: Final = 8 << 20
 TURN_WEIGHT: Final = 4 << 20
@@ -34,8 +34,6 @@ WAITING_BYTES_MAX: Final = 96 << 20
 FLOWS_KEPT: Final = 4_096
 """Idle flows are forgotten once there are this many flows."""
 
-_Request = TypeVar("_Request")
-
 
 @dataclass(slots=True, eq=False)
 class _Pool:
@@ -46,51 +44,51 @@ class _Pool:
 
 
 @dataclass(slots=True, eq=False)
-class _Flow(Generic[_Request]):
+class _Flow[Request]:
     """The requests of one operation on one table. `used` is the weight of those in `running`."""
 
-    waiting: deque[Ticket[_Request]] = field(default_factory=deque)
+    waiting: deque[Ticket[Request]] = field(default_factory=deque)
     waiting_bytes: int = 0
-    running: dict[Ticket[_Request], None] = field(default_factory=dict)  # oldest first, without the stuck ones
+    running: dict[Ticket[Request], None] = field(default_factory=dict)  # oldest first, without the stuck ones
     in_flight: int = 0  # with the stuck ones
     used: int = 0
     reply_bytes: int = 0  # a decaying maximum
     ended_at: float = -inf
     newest_ended: float = -inf  # when the youngest of the ended requests started
 
-    def is_stuck(self, ticket: Ticket[_Request], now: float) -> bool:
+    def is_stuck(self, ticket: Ticket[Request], now: float) -> bool:
         overtaken_by_s = self.newest_ended - ticket.since
         without_progress_s = now - max(self.ended_at, ticket.since)
         return max(overtaken_by_s, without_progress_s) >= STUCK_SECONDS
 
 
 @dataclass(slots=True, eq=False)
-class Ticket(Generic[_Request]):
+class Ticket[Request]:
     """A request in the queue.
 
     `size` is the memory that it holds while it waits, and `since` is when it began to wait or to run.
     """
 
-    request: _Request
-    flow: _Flow[_Request]
+    request: Request
+    flow: _Flow[Request]
     size: int
     weight: int
     since: float
 
 
-class FairQueue(Generic[_Request]):
+class FairQueue[Request]:
     """The waiting and running requests of all flows. Every ticket that `take` yields must be passed to `finish`."""
 
     def __init__(self) -> None:
         self.waiting = 0
         self.waiting_bytes = 0
-        self._flows: dict[Hashable, _Flow[_Request]] = {}
+        self._flows: dict[Hashable, _Flow[Request]] = {}
         self._flows_max = FLOWS_KEPT
-        self._turns: dict[_Flow[_Request], None] = {}  # the flows with waiting requests
+        self._turns: dict[_Flow[Request], None] = {}  # the flows with waiting requests
         self._light = _Pool(LIGHT_POOL)
         self._heavy = _Pool(HEAVY_POOL)
 
-    def add(self, request: _Request, flow_name: Hashable, size: int, weight: int, since: float) -> bool:
+    def add(self, request: Request, flow_name: Hashable, size: int, weight: int, since: float) -> bool:
         """Queue a request. Returns False if there is no room for it."""
         flow = self._flows.get(flow_name) or self._new_flow(flow_name)
         if flow.waiting_bytes >= WAITING_BYTES_MAX // 2:
@@ -108,7 +106,7 @@ class FairQueue(Generic[_Request]):
 
     def take(
         self, now: float, *, replies_pile_up: bool = False, light_only: bool = False
-    ) -> Iterator[tuple[Ticket[_Request], float]]:
+    ) -> Iterator[tuple[Ticket[Request], float]]:
         """Yield the requests to start now, each with the seconds that it has waited. The caller may stop at any one.
 
         While `replies_pile_up`, a flow runs one heavy request at a time.
@@ -138,7 +136,7 @@ class FairQueue(Generic[_Request]):
                 flows.append(flow)
             yield ticket, waited
 
-    def finish(self, ticket: Ticket[_Request], reply_bytes: int | None, now: float) -> None:
+    def finish(self, ticket: Ticket[Request], reply_bytes: int | None, now: float) -> None:
         """Release an ended request's weight. `reply_bytes` is None if its reply says nothing about the next ones."""
         flow = ticket.flow
         flow.in_flight -= 1
@@ -151,7 +149,7 @@ class FairQueue(Generic[_Request]):
         if reply_bytes is not None:
             flow.reply_bytes = max(reply_bytes, flow.reply_bytes * 7 // 8)
 
-    def sweep(self, now: float, wait_seconds: float) -> list[tuple[_Request, float]]:
+    def sweep(self, now: float, wait_seconds: float) -> list[tuple[Request, float]]:
         """Let flows pass their stuck requests. Removes and returns those that have waited too long, and how long."""
         expired = []
         for flow in list(self._turns):
@@ -169,7 +167,7 @@ class FairQueue(Generic[_Request]):
     def _pool(self, weight: int) -> _Pool:
         return self._light if weight <= LIGHT_WEIGHT_MAX else self._heavy
 
-    def _pop(self, flow: _Flow[_Request]) -> Ticket[_Request]:
+    def _pop(self, flow: _Flow[Request]) -> Ticket[Request]:
         ticket = flow.waiting.popleft()
         flow.waiting_bytes -= ticket.size
         self.waiting -= 1
@@ -178,7 +176,7 @@ class FairQueue(Generic[_Request]):
             del self._turns[flow]
         return ticket
 
-    def _new_flow(self, name: Hashable) -> _Flow[_Request]:
+    def _new_flow(self, name: Hashable) -> _Flow[Request]:
         if len(self._flows) >= self._flows_max:
             self._flows = {known: flow for known, flow in self._flows.items() if flow.waiting or flow.in_flight}
             self._flows_max = max(FLOWS_KEPT, 2 * len(self._flows))

@@ -13,7 +13,7 @@ from collections.abc import Awaitable, Callable, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from copy import deepcopy
 from functools import cache
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 import orjson
 
@@ -37,8 +37,6 @@ TEMPLATES_WAITING_MAX: Final = 100
 _BUSY_TYPES: Final = ("ResourceInUseException", "ThrottlingException", "ProvisionedThroughputExceededException")
 _GONE_TYPES: Final = ("ObjectNotFoundException", "PolicyNotFoundException", "ResourceNotFoundException")
 
-_T = TypeVar("_T")
-
 
 _places = threading.Semaphore(TEMPLATES_WAITING_MAX)  # the routers of one process share the threads
 
@@ -48,12 +46,12 @@ def _thread(name: str) -> ThreadPoolExecutor:
     return ThreadPoolExecutor(1, name)
 
 
-async def run_in_thread(work: Callable[[], _T]) -> _T:
+async def run_in_thread[T](work: Callable[[], T]) -> T:
     """Compute for a running operation on another thread, so that the router's clients are not stalled."""
     return await asyncio.get_running_loop().run_in_executor(_thread("stacks"), work)
 
 
-async def in_turn(work: Callable[[], _T]) -> _T:
+async def in_turn[T](work: Callable[[], T]) -> T:
     """Process a request's template on a second thread, so that running operations do not wait behind it.
 
     Raises ApiError if too many templates are waiting.
@@ -111,7 +109,7 @@ class StackCalls:
                 # Without a replica, this only validates and authorizes the request in this region.
                 self.context.check_in_replica(name, deepcopy(request), self.context.caller, None)
 
-    async def with_retries(self, attempt: Callable[[], Awaitable[_T]]) -> _T:
+    async def with_retries[T](self, attempt: Callable[[], Awaitable[T]]) -> T:
         """Repeat the attempt with the newest catalog while its failure may pass."""
         clock, backoff = self.context.clock, Backoff(PAUSE_MIN_S, PAUSE_MAX_S)
         # An outage is timed from the last real answer, and the wait for a busy resource from the beginning.

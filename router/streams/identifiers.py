@@ -129,7 +129,7 @@ def decode_iterator(text: str) -> tuple[str, ShardIterator]:
     parts = _ARN.fullmatch(arn)
     try:
         data = b64decode(rest.partition("|")[2], validate=True)
-    except (Base64Error, ValueError):
+    except Base64Error, ValueError:
         raise invalid_iterator() from None
     if parts is None or len(data) - _TOKEN.size - _DIGEST_BYTES not in (0, _SHARD.size):
         raise invalid_iterator()

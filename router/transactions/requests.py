@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
-from typing import Any, Generic, Protocol, TypeAlias, TypeVar
+from typing import Any, Protocol, TypeAlias
 
 import msgspec
 
@@ -71,10 +71,7 @@ class Read(msgspec.Struct, frozen=True):
     projection: bytes
 
 
-M = TypeVar("M", bound=Placed)
-
-
-class Part(msgspec.Struct, Generic[M], frozen=True):
+class Part[M: Placed](msgspec.Struct, frozen=True):
     """Those members of a transaction whose items are in one partition."""
 
     table: Table
@@ -128,7 +125,7 @@ def partition_id(topology: Topology, table: int, row: bytes) -> int:
         return 0
 
 
-def parts_of(members: Sequence[M], topology: Topology) -> list[Part[M]]:
+def parts_of[M: Placed](members: Sequence[M], topology: Topology) -> list[Part[M]]:
     """The members by partition."""
     parts: dict[tuple[int, int], list[M]] = {}
     for member in members:

@@ -8,7 +8,7 @@ from __future__ import annotations
 import re
 from base64 import b64encode
 from collections.abc import Sequence
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 import msgspec
 
@@ -24,7 +24,6 @@ PUT_TIMEOUT_S: Final = 30.0
 MESSAGE_LENGTH_MAX: Final = 300
 
 _TOO_LARGE: Final = "HTTP 413"
-_Answer = TypeVar("_Answer")
 
 
 def stream_name(arn: str) -> str:
@@ -99,7 +98,9 @@ class KinesisClient:
         """Close the idle connections."""
         self._client.close()
 
-    async def _call(self, operation: str, request: dict[str, Any], shape: type[_Answer], timeout_s: float) -> _Answer:
+    async def _call[Answer](
+        self, operation: str, request: dict[str, Any], shape: type[Answer], timeout_s: float
+    ) -> Answer:
         try:
             return await self._client.call(f"Kinesis_20131202.{operation}", request, shape, timeout_s)
         except HttpError as error:

@@ -153,7 +153,7 @@ async def _problems(stream: TableStream, context: RequestContext) -> str:
     try:
         async with asyncio.timeout(PROGRESS_S):
             progress, losses = await rows.load(), await rows.failures(1)
-    except (TimeoutError, ApiError):
+    except TimeoutError, ApiError:
         return "The state of the delivery cannot be read at the moment"
     if progress is not None:
         # If the progress was never saved, the time counts from the destination's start.

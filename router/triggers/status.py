@@ -49,7 +49,7 @@ async def last_results(mappings: Sequence[EventSourceMapping], context: RequestC
         try:
             async with asyncio.timeout(LOAD_S):
                 progress = await ProgressTable(context, mapping.uuid).load()
-        except (ApiError, TimeoutError):
+        except ApiError, TimeoutError:
             return UNREADABLE
         return UNREADABLE if progress is None else last_result(mapping, progress, context)
 
@@ -74,7 +74,7 @@ async def lag_s(mapping: EventSourceMapping, progress: MappingProgress, context:
     try:
         async with asyncio.timeout(LAG_S):
             waiting = await first_waiting(host, progress, await host.shards())
-    except (ApiError, TimeoutError):
+    except ApiError, TimeoutError:
         return None
     now_ms = int(context.clock.wall() * 1000)
     return max([0, *(now_ms - record.time_ms for record in waiting)]) / 1000

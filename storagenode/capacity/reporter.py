@@ -10,7 +10,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable
 from itertools import islice
-from typing import Final, Generic, TypeVar
+from typing import Final
 
 from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.clients.admin import AdminClient, NoLeaderError
@@ -33,10 +33,8 @@ REPORT_SAMPLES: Final = 256
 REPORT_ENTRIES: Final = 256
 """The most buckets or partitions in one report, which bounds the pause of both event loops. The rest wait a turn."""
 
-T = TypeVar("T")
 
-
-class _Unreported(Generic[T]):
+class _Unreported[T]:
     """A queue without duplicates."""
 
     def __init__(self) -> None:

@@ -110,7 +110,7 @@ def former_lease(disk: Disk, directory: str) -> float:
     """Return the lease of the last incarnation, or 0 if there is none. `start_identity` reports an unreadable file."""
     try:
         return msgspec.json.decode(read_file(disk, f"{directory}/{FILE_NAME}") or b"", type=Identity).lease
-    except (OSError, msgspec.DecodeError):
+    except OSError, msgspec.DecodeError:
         return 0.0
 
 

@@ -153,7 +153,7 @@ class BlockFill:
             except OSError as error:
                 _log.warning("partition %d sorts index rows in memory: %s", self._hosted.partition_id, error)
                 self._scratch = None
-            except (_RoundLostError, ApiError, StoreError):
+            except _RoundLostError, ApiError, StoreError:
                 self._stages = min(2 * self._stages, STAGES_MAX)
             except Exception as error:
                 self._hosted.contain(ReplicaWork.BACKFILL, error)

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import dataclass
-from typing import Protocol, TypeVar
+from typing import Protocol
 
 from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.encryption.envelope import TableCipher
@@ -41,9 +41,6 @@ from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.custody import Custody
 from trizone.storagenode.storage.paging.fetcher import PageFetcher
 from trizone.storagenode.storage.store import SCHEMA, Store
-
-Hosted = TypeVar("Hosted", contravariant=True)
-"""Stands for `HostedReplica`, which cannot be imported here because it imports this module."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -114,8 +111,11 @@ class ReplicaContext:
         return PartitionMachine(store, item_collection_bytes_max=limit, stale=self.stale_reads, parent=parent, ids=ids)
 
 
-class ReplicaEvents(Protocol[Hosted]):
-    """Receives what a replica sends and what happens to it."""
+class ReplicaEvents[Hosted](Protocol):
+    """Receives what a replica sends and what happens to it.
+
+    `Hosted` stands for `HostedReplica`, which cannot be imported here because it imports this module.
+    """
 
     def send(self, hosted: Hosted, message: Message) -> None:
         """Send `message` to its target replica."""

@@ -68,7 +68,7 @@ def load_healths(disk: Disk, folder: str) -> dict[int, ReplicaHealth]:
     if (content := read_file(disk, f"{folder}/{FILE_NAME}")) is not None:
         try:
             return msgspec.json.decode(layout.unchecked(content), type=dict[int, ReplicaHealth])
-        except (StoreBroken, msgspec.DecodeError):
+        except StoreBroken, msgspec.DecodeError:
             _log.error("%s/%s is damaged and ignored: the scrub finds damaged replicas again", folder, FILE_NAME)
     return {}
 

@@ -293,7 +293,7 @@ class Replicas:
         self._changing[partition] = child.replica
         try:
             store = await self._opened(partition, child.replica)
-        except (OSError, StoreError):  # the split tries again
+        except OSError, StoreError:  # the split tries again
             del self._changing[partition]
             raise
         if store is not None:
@@ -374,7 +374,7 @@ class Replicas:
         existed = self._stores.exists(partition, replica)
         try:
             return self._starter.open(partition, replica)
-        except (OSError, StoreFull):
+        except OSError, StoreFull:
             if not existed:
                 self._custody.discard_new((partition, replica))
             raise

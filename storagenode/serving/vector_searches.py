@@ -13,7 +13,7 @@ from collections import deque
 from collections.abc import Awaitable, Callable, Sequence
 from functools import partial
 from importlib import import_module
-from typing import TYPE_CHECKING, Final, TypeVar
+from typing import TYPE_CHECKING, Final
 from zlib import crc32
 
 from trizone.cluster.failures import failure_of
@@ -40,8 +40,6 @@ SWEEP_INTERVAL_S: Final = 1.0
 WAIT_SHARE_MIN, WAIT_SHARE_MAX = 0.25, 0.5
 """A search is not started once it has waited for a share of its deadline between these bounds."""
 ADMITTED_IDS_MAX: Final = 256
-
-_Result = TypeVar("_Result")
 
 
 class VectorSearches:
@@ -76,9 +74,9 @@ class VectorSearches:
         self._admitted_ids.append(request.request_id)
         return True
 
-    async def in_threads(
-        self, parts: Sequence[Callable[[], _Result]], is_wanted: Callable[[], bool] = lambda: True
-    ) -> list[_Result]:
+    async def in_threads[Result](
+        self, parts: Sequence[Callable[[], Result]], is_wanted: Callable[[], bool] = lambda: True
+    ) -> list[Result]:
         """Run `parts` in parallel, after those of earlier searches. Returns [] if they are not wanted by then."""
         async with self._turn:
             return await asyncio.gather(*map(self._executor.run, parts)) if is_wanted() else []

@@ -139,7 +139,7 @@ class WriteHandler:
             return
         try:
             (entry, *_) = await self._log.read(owner.partition_id, position, 1)
-        except (LogTrimmed, LogCorrupt):
+        except LogTrimmed, LogCorrupt:
             if hosted.dropped:
                 responder.refuse(hosted.not_serving())
             else:

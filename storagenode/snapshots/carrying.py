@@ -65,7 +65,7 @@ class EntryCarrier:
         self._tried[partition] = start
         try:
             entries = await self._parts.reader.read(partition, first, min(pinned // FREED_PER_BYTE, self._room()))
-        except (LogTrimmed, LogCorrupt):  # the scrub reports the damage
+        except LogTrimmed, LogCorrupt:  # the scrub reports the damage
             return False
         size = sum(HEADER_BYTES + len(entry.payload) for entry in entries)
         if hosted.dropped or not 0 < size <= self._room() or not self._is_whole_tail(hosted, entries):

@@ -321,7 +321,7 @@ class Installer:
                         return self._folder.add(hosted.replica.replica, await incoming.finish())
             if incoming is not None:
                 await incoming.discard()
-        except (OSError, RowsDamaged):
+        except OSError, RowsDamaged:
             if incoming is not None:
                 await incoming.discard()
             raise
@@ -533,7 +533,7 @@ class Installer:
             if (download := self._running[hosted.partition_id].download) is not None and download.file:
                 await build()  # its store is written already, so the verification need not wait for the node's lock
             is_installed = await self._replacer.replace(hosted, replacement)
-        except (SnapshotCorrupt, RowsDamaged, OSError):
+        except SnapshotCorrupt, RowsDamaged, OSError:
             await self._executor.run(partial(self._folder.remove, snapshot))
             raise
         await self._executor.run(partial(self._folder.remove_older if is_installed else self._folder.remove, snapshot))
@@ -544,7 +544,7 @@ class Installer:
         assert fetch.download is not None
         try:
             return await fetch.download.build(snapshot)
-        except (SnapshotCorrupt, RowsDamaged, OSError):
+        except SnapshotCorrupt, RowsDamaged, OSError:
             raise
         except StoreError as error:
             if isinstance(error, StoreLocked):  # the file's rows cannot be verified here

@@ -12,7 +12,7 @@ import logging
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager, nullcontext
 from functools import partial
-from typing import Final, TypeVar
+from typing import Final
 
 from trizone.cluster.runtime.ballast import PIECES, Ballast, node_ballast_bytes
 from trizone.cluster.runtime.clock import Clock, may_delete_by_age
@@ -35,7 +35,6 @@ BULK_SECONDS: Final = 8.0
 BULK_AHEAD_S: Final = 0.02
 BULK_FREE_MIN: Final = 4 << 20
 
-T = TypeVar("T")
 
 _log = logging.getLogger(__name__)
 
@@ -153,7 +152,7 @@ class DiskSpace:
         """Run `write`; on a full disk run it again with as many pieces of the ballast as it needs. Blocks."""
         self.ballast.run(write, is_out_of_space, pieces)
 
-    async def write_on_loop(self, executor: BlockingExecutor, write: Callable[[], T]) -> T:
+    async def write_on_loop[T](self, executor: BlockingExecutor, write: Callable[[], T]) -> T:
         """As `write_metadata`, for a write that must run on the event loop. Its first try precedes any `await`."""
         steps = self.ballast.steps()
         while True:

@@ -6,13 +6,10 @@ maps first, and only then in the store. A *position* is an entry's index in the 
 
 from __future__ import annotations
 
-from typing import Any, TypeVar
-
-K = TypeVar("K")
-V = TypeVar("V")
+from typing import Any
 
 
-class InFlight(dict[K, tuple[int, V]]):
+class InFlight[K, V](dict[K, tuple[int, V]]):
     """Key → the position of the last proposed entry that changes it, and the new value.
 
     It extends dict because every write looks up several of these maps.

@@ -59,7 +59,7 @@ class RowHistory:
 
     def scan(
         self, start: bytes, end: bytes, *, reverse: bool = False, index: int = 0
-    ) -> Generator[tuple[bytes, bytes], None, None]:
+    ) -> Generator[tuple[bytes, bytes]]:
         """Yield a range of items, or of a local index's entries, as they were before the hidden writes."""
         (low, high), skipped = layout.row_range(start, end, index), len(layout.row_prefix(index))
         old = {key[skipped:]: versions[0] for key, versions in self._before.items() if low <= key < high}

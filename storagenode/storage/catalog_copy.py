@@ -25,7 +25,7 @@ def load_catalog(disk: Disk, directory: str) -> Topology:
     content = read_file(disk, f"{directory}/{FILE_NAME}")
     try:  # `unchecked` verifies and strips the checksum that `checked` has added
         update = common_pb2.CatalogUpdate.FromString(layout.unchecked(content or b""))
-    except (StoreBroken, DecodeError):
+    except StoreBroken, DecodeError:
         return Topology()
     check_level(update.required_level)
     return Topology().with_update(convert.update_from_wire(update))

@@ -129,9 +129,7 @@ class ReplicaKeys:
         except EnvelopeError:
             return UNREADABLE
 
-    def decrypt_all(
-        self, rows: Generator[tuple[bytes, bytes], None, None]
-    ) -> Generator[tuple[bytes, bytes], None, None]:
+    def decrypt_all(self, rows: Generator[tuple[bytes, bytes]]) -> Generator[tuple[bytes, bytes]]:
         """Yield the rows with their plain values. A scan that has begun keeps its cipher."""
         cipher = self.cipher
         with closing(rows):

@@ -17,8 +17,8 @@ for each row only where a large store deflates those that are still plain.
 from __future__ import annotations
 
 import struct
-import sys
 from collections.abc import Callable
+from compression import zstd
 from itertools import islice
 from operator import lt
 from typing import Final, TypeAlias
@@ -28,11 +28,6 @@ import msgspec
 from trizone.storagenode.storage.integrity.verified_reads import Row, Transaction
 from trizone.storagenode.storage.piped import Piped
 from trizone.storagenode.storage.store import Applied, CopyProgress, ReadInterrupted, StoreBroken, StoreError
-
-if sys.version_info >= (3, 14):
-    from compression import zstd
-else:
-    from backports import zstd
 
 PACKED_MAGIC: Final = b"TzR\x01"
 """Ends in the version of the format."""
@@ -147,7 +142,7 @@ class LmdbCopy:
             data = self._piped.read(size)
         except ValueError as error:  # the pipe was closed
             raise ReadInterrupted(f"the copy ended early because {self._reason}") from error
-        except (OSError, StoreError):
+        except OSError, StoreError:
             raise
         except Exception as error:
             raise self._translate(error) from error

@@ -18,7 +18,7 @@ from collections.abc import Callable, Generator
 from contextlib import closing, suppress
 from functools import partial
 from itertools import islice
-from typing import Final, TypeVar
+from typing import Final
 
 import lmdb
 
@@ -61,8 +61,6 @@ from trizone.storagenode.storage.store import Applied, OperationIdRow, Space, St
 
 EXAMINED_ENTRIES: Final = 16
 """Writes ask whether a small store has become large only once in so many log entries."""
-
-T = TypeVar("T")
 
 
 class LmdbStore:
@@ -177,7 +175,7 @@ class LmdbStore:
 
     def scan(
         self, start: bytes, end: bytes, *, reverse: bool = False, index: int = 0
-    ) -> Generator[tuple[bytes, bytes], None, None]:
+    ) -> Generator[tuple[bytes, bytes]]:
         """Yield the items, or the entries of local index number `index`, with start <= key < end.
 
         They come from one read transaction, which ends with the iterator.
@@ -218,11 +216,11 @@ class LmdbStore:
         value = self._environment.get(key, self._verifier_for(key))
         return self._form().plain(key, value) if self.encrypted or self._is_deflated else value
 
-    def rows(self, low: bytes, high: bytes) -> Generator[tuple[bytes, bytes], None, None]:
+    def rows(self, low: bytes, high: bytes) -> Generator[tuple[bytes, bytes]]:
         """Yield the rows of any kind with low <= full store key < high."""
         return self._checked_rows(low, high, self._plain_rows)
 
-    def uninflated_rows(self, low: bytes, high: bytes) -> Generator[tuple[bytes, bytes], None, None]:
+    def uninflated_rows(self, low: bytes, high: bytes) -> Generator[tuple[bytes, bytes]]:
         """Yield what `rows` does, but leave deflated values as they are."""
         return self._checked_rows(low, high, self._decrypted)
 
@@ -230,7 +228,7 @@ class LmdbStore:
         """Return the value of a named metadata row, or None."""
         return self.row(layout.meta_key(name))
 
-    def _checked_rows(self, low: bytes, high: bytes, decode: Callable[[Rows], Rows]) -> Generator[Row, None, None]:
+    def _checked_rows(self, low: bytes, high: bytes, decode: Callable[[Rows], Rows]) -> Generator[Row]:
         """Yield the decoded rows of a range, checked for completeness against their tallies."""
 
         def checked(reading: Transaction) -> Rows:
@@ -255,7 +253,7 @@ class LmdbStore:
     def _form(self) -> RowForm:
         return RowForm(self.keys if self.encrypted else None, self._is_deflated)
 
-    def _read(self, read: Callable[[Transaction], T]) -> T:
+    def _read[T](self, read: Callable[[Transaction], T]) -> T:
         """Run `read` in a read transaction, and return its result."""
         (result,) = self._environment.scan(lambda reading: (read(reading),))
         return result
@@ -382,7 +380,7 @@ class LmdbStore:
     def _reader_for(self, walk: RowWalk) -> WalkReader:
         return WalkReader(walk, self._environment, self.keys, self._plain_rows if walk.inflates else self._decrypted)
 
-    def operation_ids(self, first_position: int = 0) -> Generator[OperationIdRow, None, None]:
+    def operation_ids(self, first_position: int = 0) -> Generator[OperationIdRow]:
         """Yield the operation id rows that begin at `first_position` or later, in order of position."""
         low, high = layout.operation_ids_key(first_position), layout.prefix_end(layout.OPERATION_IDS)
         with closing(self.rows(low, high)) as rows:

@@ -26,6 +26,6 @@ def has_address_space(size: int) -> bool:
     """Whether the process can map `size` more bytes. LMDB loses its old map if it cannot get the new one."""
     try:
         mmap.mmap(-1, size, flags=mmap.MAP_PRIVATE, prot=_NO_ACCESS).close()
-    except (OSError, OverflowError):
+    except OSError, OverflowError:
         return False
     return True

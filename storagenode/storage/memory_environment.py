@@ -9,7 +9,7 @@ from __future__ import annotations
 from bisect import bisect_left
 from collections.abc import Callable, Generator, Iterable, Iterator
 from contextlib import suppress
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from trizone.cluster.runtime.disk import Disk
 from trizone.cluster.runtime.lmdb_lock import LOCK_FILE, allocate_lock_file
@@ -23,8 +23,6 @@ from trizone.storagenode.storage.store import Space
 
 BYTES_MAX: Final = 64 << 10
 """Each write copies the map of rows and the next scan sorts it, which is cheap only for a few hundred rows."""
-
-T = TypeVar("T")
 
 
 class _Cursor:
@@ -140,15 +138,15 @@ class MemoryEnvironment:
         """The value of one row."""
         return self._rows.values.get(key)
 
-    def read(self, read: Callable[[Any], T]) -> T:
+    def read[T](self, read: Callable[[Any], T]) -> T:
         """Run `read` on the current version."""
         return read(self._rows)
 
-    def scan(self, rows: Callable[[Any], Iterable[T]]) -> Generator[T, None, None]:
+    def scan[T](self, rows: Callable[[Any], Iterable[T]]) -> Generator[T]:
         """Run `rows` on the version that is current at the first row."""
         yield from rows(self._rows)
 
-    def write(self, change: Callable[[Any], T], _end_scans: Callable[[], None]) -> T:
+    def write[T](self, change: Callable[[Any], T], _end_scans: Callable[[], None]) -> T:
         """Run `change` on a new version, which becomes current unless it raises."""
         rows = _Rows(self._rows.values.copy(), self._rows.size)
         result = change(rows)

@@ -71,7 +71,7 @@ class MemoryStore:
 
     def scan(
         self, start: bytes, end: bytes, *, reverse: bool = False, index: int = 0
-    ) -> Generator[tuple[bytes, bytes], None, None]:
+    ) -> Generator[tuple[bytes, bytes]]:
         """Rows with start <= key < end, as of the time that the first is read."""
         skipped = len(layout.row_prefix(index))
         for key, value in self._plain(self._range(*layout.row_range(start, end, index), reverse=reverse)):
@@ -88,11 +88,11 @@ class MemoryStore:
         """The value of a row, by its full store key."""
         return self.keys.decrypt(key, self._rows.get(key)) if self.encrypted else self._rows.get(key)
 
-    def rows(self, low: bytes, high: bytes) -> Generator[tuple[bytes, bytes], None, None]:
+    def rows(self, low: bytes, high: bytes) -> Generator[tuple[bytes, bytes]]:
         """Rows of any kind with low <= whole key < high."""
         return self._plain(self._range(low, high))
 
-    def uninflated_rows(self, low: bytes, high: bytes) -> Generator[tuple[bytes, bytes], None, None]:
+    def uninflated_rows(self, low: bytes, high: bytes) -> Generator[tuple[bytes, bytes]]:
         """The same as `rows`, since this store deflates none."""
         return self.rows(low, high)
 
@@ -164,7 +164,7 @@ class MemoryStore:
 
         return look
 
-    def operation_ids(self, first_position: int = 0) -> Generator[OperationIdRow, None, None]:
+    def operation_ids(self, first_position: int = 0) -> Generator[OperationIdRow]:
         """Yield the operation id rows that begin at `first_position` or later, in order of position."""
         for key, value in self._range(
             layout.operation_ids_key(first_position), layout.prefix_end(layout.OPERATION_IDS)
@@ -213,10 +213,10 @@ class MemoryStore:
         """Cancel the running walks. The rows stay."""
         self._sum.void()
 
-    def _plain(self, rows: Generator[tuple[bytes, bytes], None, None]) -> Generator[tuple[bytes, bytes], None, None]:
+    def _plain(self, rows: Generator[tuple[bytes, bytes]]) -> Generator[tuple[bytes, bytes]]:
         return self.keys.decrypt_all(rows) if self.encrypted else rows
 
-    def _range(self, low: bytes, high: bytes, *, reverse: bool = False) -> Generator[tuple[bytes, bytes], None, None]:
+    def _range(self, low: bytes, high: bytes, *, reverse: bool = False) -> Generator[tuple[bytes, bytes]]:
         rows, keys = self._rows, self._keys
         first, last = bisect_left(keys, low), bisect_left(keys, high)
         self._open_scans += 1

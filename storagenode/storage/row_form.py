@@ -28,7 +28,7 @@ from trizone.storagenode.storage.integrity import tallies
 from trizone.storagenode.storage.integrity.verified_reads import Row
 from trizone.storagenode.storage.row_sums import verify_row
 
-Rows = Generator[Row, None, None]
+Rows = Generator[Row]
 
 
 class RowForm:

@@ -262,7 +262,7 @@ DAMAGED_TOLD_MAX: Final = 3
 class _OpenedStore(Protocol):
     def row(self, key: bytes) -> bytes | None: ...
 
-    def rows(self, low: bytes, high: bytes) -> Generator[tuple[bytes, bytes], None, None]: ...
+    def rows(self, low: bytes, high: bytes) -> Generator[tuple[bytes, bytes]]: ...
 
 
 class RowSum:
@@ -327,7 +327,7 @@ def load_sum(store: _OpenedStore, position: int) -> RowSum:
     return RowSum(sum_of(store.rows(*ALL)) if kept is None else kept)
 
 
-def sum_of(rows: Generator[tuple[bytes, bytes], None, None]) -> int:
+def sum_of(rows: Generator[tuple[bytes, bytes]]) -> int:
     """The sum over rows, for a store that has none yet."""
     with closing(rows) as found:
         return sum(row_hash(key, value) for key, value in found if is_summed(key)) % MODULUS

@@ -133,7 +133,7 @@ class StoreRows(Protocol):
 
     def scan(
         self, start: bytes, end: bytes, *, reverse: bool = False, index: int = 0
-    ) -> Generator[tuple[bytes, bytes], None, None]:
+    ) -> Generator[tuple[bytes, bytes]]:
         """Rows with start <= key < end in order of key, or in reverse; an empty `end` is the end of the partition.
 
         Rows of the table, or of the local index with this number, from 1: index row keys → entries.
@@ -153,7 +153,7 @@ class StoreRows(Protocol):
         """The value of a row, by its full store key."""
         ...
 
-    def rows(self, low: bytes, high: bytes) -> Generator[tuple[bytes, bytes], None, None]:
+    def rows(self, low: bytes, high: bytes) -> Generator[tuple[bytes, bytes]]:
         """Rows of any kind with low <= whole key < high, in order. One view, to be closed soon, as `scan`'s."""
         ...
 
@@ -174,7 +174,7 @@ class StoreRows(Protocol):
         memory."""
         ...
 
-    def operation_ids(self, first_position: int = 0) -> Generator[OperationIdRow, None, None]:
+    def operation_ids(self, first_position: int = 0) -> Generator[OperationIdRow]:
         """Yield the operation id rows that begin at `first_position` or later, in order of position."""
         ...
 
@@ -206,7 +206,7 @@ class Store(StoreRows, Protocol):
         """What `is_large` has last found, for the path of requests. Writes keep it nearly current."""
         ...
 
-    def uninflated_rows(self, low: bytes, high: bytes) -> Generator[tuple[bytes, bytes], None, None]:
+    def uninflated_rows(self, low: bytes, high: bytes) -> Generator[tuple[bytes, bytes]]:
         """As `rows`, but deflated values stay so. They may be written to any store that `deflates`."""
         ...
 

@@ -138,7 +138,7 @@ class Locking:
             if replica.role == "leader" and machine.applied.position < replica.last_position:
                 return STEP_SECONDS  # a new machine would decide writes without knowing those in flight
             hosted.unlock()
-        except (StoreLocked, MapFull):  # a deferred entry has named newer keys, or the map has yet to grow
+        except StoreLocked, MapFull:  # a deferred entry has named newer keys, or the map has yet to grow
             return CHECK_SECONDS
         except StoreFull as error:
             self._space.write_failed(error)

@@ -96,7 +96,7 @@ class Reopening:
         try:
             if is_wanted():
                 await parts.replacer.replace(hosted, Replacement(Cause.REOPENING, build, is_wanted, on_resumed=resumed))
-        except (HalfReplaced, StoreUnknown):
+        except HalfReplaced, StoreUnknown:
             raise
         except (OSError, StoreError, *DAMAGE) as error:
             if is_out_of_space(error):

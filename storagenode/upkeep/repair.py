@@ -245,7 +245,7 @@ class Repairs:
         restoration = self._stores.restore(hosted.partition_id, hosted.replica.replica)
         try:
             return Staged(restoration, restoration.open_empty())
-        except (OSError, StoreError):
+        except OSError, StoreError:
             restoration.discard()
             raise
 

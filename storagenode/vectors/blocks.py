@@ -11,7 +11,7 @@ without a lock while the block follows writes.
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Final, NamedTuple, TypeVar
+from typing import Final, NamedTuple
 
 import numpy as np
 from numpy.typing import NDArray
@@ -27,8 +27,6 @@ ROW_OVERHEAD_BYTES: Final = 300
 BLOCK_OVERHEAD_BYTES: Final = 8 << 10
 """These two estimate the memory of Python's objects, the keys of stale rows included."""
 STALE_ROWS_MIN: Final = 64
-
-_Type = TypeVar("_Type", bound=np.generic)
 
 
 class BlockView(NamedTuple):
@@ -109,7 +107,7 @@ class VectorBlock:
         capacity = 2 * needed if 2 * needed < self._rows_max * 7 // 8 else max(needed, self._rows_max) * 9 // 8
         kept = np.fromiter(self._places.values(), np.intp, len(self._places))
 
-        def copied(old: NDArray[_Type]) -> NDArray[_Type]:
+        def copied[Type: np.generic](old: NDArray[Type]) -> NDArray[Type]:
             new = np.empty((capacity, *old.shape[1:]), old.dtype)
             np.take(old, kept, axis=0, out=new[: len(kept)], mode="clip")  # the default mode copies twice
             return new

@@ -78,7 +78,7 @@ class Load:
                 else:
                     client.put_item(TableName=self._table, Item={**key, "value": {"S": value}})
                     self.acknowledged.add(value)
-            except (BotoCoreError, ClientError):
+            except BotoCoreError, ClientError:
                 pass  # it may have happened or not: the stream says
 
 

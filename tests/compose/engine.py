@@ -77,5 +77,5 @@ def _is_ready(container: dict[str, Any]) -> bool:
     try:
         with urllib.request.urlopen(f"http://{next(iter(networks))['IPAddress']}:9090/readyz", timeout=2) as answer:
             return bool(answer.status == 200)
-    except (urllib.error.URLError, OSError, ValueError, StopIteration):
+    except urllib.error.URLError, OSError, ValueError, StopIteration:
         return False

@@ -66,7 +66,7 @@ class Ledger:
             begun = time.monotonic()
             try:
                 self._client.put_item(TableName=TABLE, Item={"id": {"S": name}, "n": {"N": str(self._number)}})
-            except (BotoCoreError, ClientError):
+            except BotoCoreError, ClientError:
                 self.refused += 1
             else:
                 self.acknowledged.append(name)

@@ -107,7 +107,7 @@ def _nodes_live(project: Project) -> int:
             url = f"http://{project.address(f'auto-admin-{number}')}:9090/metrics"
             with urllib.request.urlopen(url, timeout=5) as answer:
                 lines = answer.read().decode().splitlines()
-        except (urllib.error.URLError, OSError, ValueError):
+        except urllib.error.URLError, OSError, ValueError:
             continue
         lives += [float(line.split()[1]) for line in lines if line.startswith("trizone_autoadmin_nodes_live ")]
     return int(max(lives, default=0))

@@ -122,5 +122,5 @@ def test_three_regions_share_a_strongly_consistent_table(project: Project) -> No
 def _has(client: Any, name: str) -> bool:
     try:
         return "Item" in client.get_item(TableName=TABLE, Key={"id": {"S": name}}, ConsistentRead=True)
-    except (BotoCoreError, ClientError):
+    except BotoCoreError, ClientError:
         return False

@@ -77,7 +77,7 @@ def test_headers_without_an_end_are_cut_off(http: Http, start: bytes) -> None:
             while sent < 8 << 20:
                 connection.sendall(b"x" * 65_536)
                 sent += 65_536
-        except (BrokenPipeError, ConnectionResetError):
+        except BrokenPipeError, ConnectionResetError:
             return
         assert connection.recv(1_000).startswith(b"HTTP/1.1 400")
 

@@ -94,7 +94,7 @@ def check_users_project(python, folder, *tests):
 def test_the_wheel_has_every_file_and_serves_a_table(tmp_path):
     python = environment(tmp_path / "environment")
     wheel = build("wheel", copy_sources(tmp_path / "source", links=False))
-    assert f"-{PROJECT['version']}-cp311-abi3-" in wheel.name
+    assert f"-{PROJECT['version']}-cp314-abi3-" in wheel.name
     sources = [path for path in built_from() if path.split("/")[0] in PACKAGES and not path.endswith((".md", ".c"))]
     with zipfile.ZipFile(wheel) as archive:
         assert {"trizone/" + path.removeprefix("trizone/") for path in sources} <= {*archive.namelist()}

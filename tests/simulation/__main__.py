@@ -114,7 +114,7 @@ def main() -> int:
 def _sweep(run: _Runner, seeds: range, options: argparse.Namespace, reached: Path) -> list[Outcome]:
     outcomes = []
     reached.touch()  # a pool would replace a worker that cannot start, without end
-    with multiprocessing.Pool(min(options.workers, len(seeds)), _start_worker, (reached,)) as pool:
+    with multiprocessing.get_context("fork").Pool(min(options.workers, len(seeds)), _start_worker, (reached,)) as pool:
         workers = multiprocessing.active_children()
         results = pool.imap(partial(_run_before, time.time() + options.limit, run), seeds)
         for seed in seeds:

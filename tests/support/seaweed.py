@@ -58,7 +58,7 @@ class Seaweed:
             try:
                 self.client.list_buckets()
                 return
-            except (BotoCoreError, ClientError):
+            except BotoCoreError, ClientError:
                 time.sleep(0.2)
         self.kill()
         raise AssertionError((self._folder / "log").read_text()[-2_000:])

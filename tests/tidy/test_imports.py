@@ -24,7 +24,6 @@ MAY_IMPORT = {
         "dynamo",
         "cluster",
         "amazon",
-        "backports",
         "compression",
         "isal",
         "msgspec",
@@ -34,7 +33,7 @@ MAY_IMPORT = {
     },
     "api": {"dynamo", "cluster", "formats", *LIBRARIES, "httptools", "isal", "lark"},
     "router": {"dynamo", "cluster", "formats", "api", *LIBRARIES, "uvloop"},
-    "storagenode": {*BASE, *LIBRARIES, "backports", "compression", "isal", "lmdb", "numpy"},
+    "storagenode": {*BASE, *LIBRARIES, "compression", "isal", "lmdb", "numpy"},
     "autoadmin": {*BASE, *LIBRARIES, "lmdb"},
     "replicator": {*BASE, *LIBRARIES},
     "trizone": {

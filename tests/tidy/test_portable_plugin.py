@@ -5,7 +5,7 @@ import sys
 
 import pytest
 
-from tests.support.sources import module_of, python_files, tree
+from tests.support.sources import ROOT, module_of, python_files, tree
 from trizone.testing.redirect.outside import is_portable
 
 MODULES = {module_of(path): path for path in python_files("trizone")}
@@ -14,6 +14,11 @@ AFTER_3_10 = {
     *("tomllib", "annotationlib", "compression", "Self", "Unpack", "Never", "LiteralString", "NotRequired", "Required"),
     *("assert_never", "override", "StrEnum", "UTC", "TaskGroup", "ExceptionGroup", "BaseExceptionGroup", "add_note"),
     *("co_qualname", "co_positions", "file_digest", "batched", "chdir", "process_group"),
+}
+RUN_BY_OTHER_PYTHONS = {
+    "tools/python_rank.py": (3, 8),
+    "trizone/testing/handlers/python_runner.py": (3, 8),
+    "trizone/testing/server/tox_plugin.py": (3, 10),
 }
 NEED_AN_INSTALLATION = {
     "trizone.in_process",
@@ -53,7 +58,12 @@ def test_the_portable_modules_need_nothing_else():
     assert "trizone/testing/redirect/redirect.py" in paths
     assert not {path: found for path in paths if (found := unportable(tree(path)))}
     for path in paths:
-        ast.parse(ast.unparse(tree(path)), path, feature_version=(3, 10))
+        ast.parse((ROOT / path).read_text(), path, feature_version=(3, 10))
+
+
+@pytest.mark.parametrize(("path", "version"), RUN_BY_OTHER_PYTHONS.items())
+def test_the_other_files_that_users_pythons_run_keep_to_their_syntax(path, version):
+    ast.parse((ROOT / path).read_text(), path, feature_version=version)
 
 
 @pytest.mark.parametrize(

@@ -51,5 +51,5 @@ def _git(root: Path, *arguments: str) -> str:
     command = ["git", "--git-dir=.git", "-c", "safe.directory=*", *arguments]
     try:
         return subprocess.check_output(command, cwd=root, stderr=subprocess.DEVNULL, text=True, errors="replace")
-    except (FileNotFoundError, subprocess.CalledProcessError):
+    except FileNotFoundError, subprocess.CalledProcessError:
         return ""

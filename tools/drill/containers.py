@@ -190,5 +190,5 @@ def _answers(address: str, path: str) -> bool:
         with closing(http.client.HTTPConnection(address, timeout=2)) as connection:
             connection.request("GET", path)
             return connection.getresponse().status < http.client.BAD_REQUEST
-    except (OSError, http.client.HTTPException):
+    except OSError, http.client.HTTPException:
         return False

@@ -12,7 +12,7 @@ import logging
 import ssl
 from collections import defaultdict
 from collections.abc import Callable
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 import msgspec
 import orjson
@@ -45,7 +45,6 @@ CALLS_MAX: Final = IDLE_MAX
 """The limit on concurrent calls to each path. Paths queue separately, so hits never wait for slow misses or writes."""
 ANSWER_BYTES_MAX: Final = 128 << 20
 """A batch has up to 16 MB of items, which take several times that as JSON."""
-_Answer = TypeVar("_Answer")
 _log = logging.getLogger(__name__)
 
 
@@ -154,11 +153,11 @@ class RouterBackend:
         body = await self._send("PUT", PATH + type(request).__name__, {}, msgspec.json.encode(request))
         return self._decoded(body, kind)
 
-    def _decoded(self, body: bytes, kind: type[_Answer]) -> _Answer:
+    def _decoded[Answer](self, body: bytes, kind: type[Answer]) -> Answer:
         """Decode a router's answer. A valid one ends an outage, and an invalid one counts as one."""
         try:
             answer = msgspec.json.decode(body, type=kind)
-        except (msgspec.DecodeError, UnicodeDecodeError):
+        except msgspec.DecodeError, UnicodeDecodeError:
             raise self._outage(f"{self._client.url} does not answer as a Trizone router does") from None
         if self._has_logged_outage:
             self._has_logged_outage = False

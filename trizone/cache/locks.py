@@ -5,15 +5,12 @@ from __future__ import annotations
 import asyncio
 from collections.abc import AsyncIterator, Iterable
 from contextlib import AbstractAsyncContextManager, AsyncExitStack, asynccontextmanager
-from typing import Generic, TypeVar
 from weakref import WeakValueDictionary
 
 from trizone.dynamo.errors import overloaded
 
 TURN_S = 10.0
 """The longest wait in a queue. Without a limit, a write could run long after its client gave up, over a newer one."""
-
-K = TypeVar("K", str, tuple[str, bytes])
 
 
 @asynccontextmanager
@@ -29,7 +26,7 @@ async def taking_turn(*queues: asyncio.Lock | asyncio.Semaphore) -> AsyncIterato
         yield
 
 
-class Locks(Generic[K]):
+class Locks[K: (str, tuple[str, bytes])]:
     """A lock for each key. Several are always taken in sorted order, which prevents deadlocks."""
 
     def __init__(self) -> None:

@@ -161,7 +161,7 @@ class CacheService:
         host, _, port = address.rpartition(":")
         try:
             found = await asyncio.get_running_loop().getaddrinfo(host, None, family=socket.AF_INET)
-        except (OSError, UnicodeError):
+        except OSError, UnicodeError:
             raise SettingsError(f"dax_advertise names {host}, which has no IPv4 address here.") from None
         if not int(port):
             raise SettingsError("dax_advertise needs the port that clients connect to, not 0.")

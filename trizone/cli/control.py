@@ -7,7 +7,6 @@ import re
 import sys
 from datetime import UTC, datetime
 from pathlib import Path
-from typing import TypeVar
 
 import msgspec
 
@@ -22,8 +21,6 @@ from trizone.toolkit.local.data_directory import clusters_in
 from trizone.toolkit.local.ports import HOST
 from trizone.toolkit.terminal.arguments import Parser, duration, number_between
 from trizone.toolkit.terminal.text import printable
-
-_Reply = TypeVar("_Reply")
 
 
 def define_stop(stop: Parser) -> None:
@@ -123,7 +120,7 @@ def _advance(arguments: argparse.Namespace) -> None:
     print(f"The server's time is {datetime.fromtimestamp(now, UTC):%Y-%m-%d %H:%M:%S} UTC.")
 
 
-def _ask(arguments: argparse.Namespace, path: str, request: object, kind: type[_Reply]) -> _Reply:
+def _ask[Reply](arguments: argparse.Namespace, path: str, request: object, kind: type[Reply]) -> Reply:
     """Send a control request to the test server, for --key if given, and decode the reply as `kind`."""
     from trizone.toolkit.client.router_client import COMMAND_TIMEOUT_S  # stop and logs need no client
 

@@ -26,7 +26,7 @@ from trizone.cluster.runtime.image import (
     START_VARIABLE,
 )
 from trizone.cluster.runtime.text_files import TextError, closest, parse_toml, read_limited, suggestion
-from trizone.cluster.settings import FORMS, RouterSettings, S, Settings, SettingsError, check_settings
+from trizone.cluster.settings import FORMS, RouterSettings, Settings, SettingsError, check_settings
 
 PREFIX = "TRIZONE_"
 PARENT_VARIABLE = "TRIZONE_PARENT"
@@ -50,13 +50,15 @@ _ServiceLink = re.compile(r"_(SERVICE_HOST|SERVICE_PORT(_\w+)?|PORT|PORT_\d+_(TC
 """Variables that Kubernetes and Docker set for other services, whose names may start with "trizone"."""
 
 
-def read_settings(kind: type[S], paths: Sequence[str], environment: Mapping[str, str]) -> S:
+def read_settings[S: Settings](kind: type[S], paths: Sequence[str], environment: Mapping[str, str]) -> S:
     """The settings that the files at `paths` and the environment give. Raises SettingsError."""
     layers = [(path, _table(_content(path), path)) for path in paths]
     return _settings(kind, [*layers, *_from_environment(kind, environment)])
 
 
-def read_closest_settings(kinds: Sequence[type[S]], paths: Sequence[str], environment: Mapping[str, str]) -> S:
+def read_closest_settings[S: Settings](
+    kinds: Sequence[type[S]], paths: Sequence[str], environment: Mapping[str, str]
+) -> S:
     """Read settings of an unknown service as the first of `kinds` that knows most of them. Raises SettingsError."""
     layers = [(path, _table(_content(path), path)) for path in paths]
     in_files, in_environment = {name for _, layer in layers for name in layer}, set(environment_values(environment))
@@ -68,12 +70,12 @@ def read_closest_settings(kinds: Sequence[type[S]], paths: Sequence[str], enviro
     return _settings(kind, [*layers, *_from_environment(kind, environment)])
 
 
-def parse_settings(kind: type[S], content: bytes, source: str) -> S:
+def parse_settings[S: Settings](kind: type[S], content: bytes, source: str) -> S:
     """The settings in TOML `content`; `source` names it in errors. Raises SettingsError."""
     return _settings(kind, [(source, _table(content, source))])
 
 
-def with_values(settings: S, values: Mapping[str, str]) -> S:
+def with_values[S: Settings](settings: S, values: Mapping[str, str]) -> S:
     """Override settings with the `values` that apply to this service. Names are written as in files, values as in the
     environment. Raises SettingsError, also for a name that no service knows.
     """
@@ -111,7 +113,7 @@ def implied_by(explicit: dict[str, Any]) -> dict[str, Any]:
     return {name: value for name, value in implied.items() if name not in explicit}
 
 
-def _settings(kind: type[S], layers: Sequence[tuple[str, dict[str, Any]]]) -> S:
+def _settings[S: Settings](kind: type[S], layers: Sequence[tuple[str, dict[str, Any]]]) -> S:
     """Merge the layers, of which later ones win, and validate the result. Raises SettingsError."""
     raw = {name: value for _, layer in layers for name, value in layer.items()}
     explicit = {name for source, layer in layers if source for name in layer}
@@ -127,7 +129,9 @@ def _settings(kind: type[S], layers: Sequence[tuple[str, dict[str, Any]]]) -> S:
 # --- the environment ---
 
 
-def _from_environment(kind: type[S], environment: Mapping[str, str]) -> Iterator[tuple[str, dict[str, Any]]]:
+def _from_environment[S: Settings](
+    kind: type[S], environment: Mapping[str, str]
+) -> Iterator[tuple[str, dict[str, Any]]]:
     """Yield a layer for each variable that sets something of `kind`.
 
     Variables of other services are ignored, since services often share an environment. Raises SettingsError for a

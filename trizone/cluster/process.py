@@ -24,7 +24,7 @@ from trizone.cluster.runtime.allocator import keep_freed_memory, release_freed_m
 from trizone.cluster.runtime.cpu import process_cpu_seconds
 from trizone.cluster.runtime.starvation import log_starvation
 from trizone.cluster.runtime.tasks import Tasks
-from trizone.cluster.settings import S, SettingsError
+from trizone.cluster.settings import Settings, SettingsError
 from trizone.cluster.system.kernel import core_wait_seconds
 from trizone.cluster.system.processes import raise_file_limit
 
@@ -38,11 +38,11 @@ class StartError(Exception):
     """The process cannot start; the text is one plain sentence for the person who started it."""
 
 
-Main = Callable[[S, asyncio.Event], Awaitable[None]]
+type Main[S] = Callable[[S, asyncio.Event], Awaitable[None]]
 """A service: given its settings, it serves until the event is set."""
 
 
-def run_service(service: str, kind: type[S], main: Main[S], argv: Sequence[str] | None = None) -> int:
+def run_service[S: Settings](service: str, kind: type[S], main: Main[S], argv: Sequence[str] | None = None) -> int:
     """Run a service until SIGTERM or SIGINT; its exit code. Settings come from `--config FILE`, which may be given
     several times, and from the environment."""
     parser = argparse.ArgumentParser(prog=service)
@@ -95,7 +95,7 @@ def raise_descriptor_limit() -> None:
         raise StartError(f"The limit of open files cannot be raised to its hard limit: {error}.") from error
 
 
-async def _until_signal(settings: S, main: Main[S]) -> None:
+async def _until_signal[S: Settings](settings: S, main: Main[S]) -> None:
     stop = asyncio.Event()
     loop = asyncio.get_running_loop()
     for number in (signal.SIGTERM, signal.SIGINT):

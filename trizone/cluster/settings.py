@@ -5,7 +5,7 @@ The text below a setting is its entry in docs/running/configuration.md.
 
 from __future__ import annotations
 
-from typing import Annotated, Literal, TypeVar
+from typing import Annotated, Literal
 from urllib.parse import unquote, urlsplit
 
 import msgspec
@@ -443,9 +443,6 @@ class ReplicatorSettings(Settings, frozen=True, kw_only=True, forbid_unknown_fie
     journal_roll_call_seconds: Annotated[float, Meta(ge=0)] = 4.0
     """How long a strong table waits after a start for its third region, which may know that this one [was
     restored](../using/strong-tables.md#restoring-a-region). `inf` waits without end."""
-
-
-S = TypeVar("S", bound=Settings)
 
 
 def check_settings(settings: Settings) -> None:

@@ -7,16 +7,15 @@ import threading
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
-from typing import Final, TypeVar
+from typing import Final
 
-T = TypeVar("T")
 JOBS_MAX: Final = 4
 """For all users together. They share one core with the pages."""
 _THREADS: Final = ThreadPoolExecutor(JOBS_MAX, "long-job")
 _PLACES: Final = threading.Semaphore(JOBS_MAX)
 
 
-async def run_long_job(job: Callable[[], T]) -> T:
+async def run_long_job[T](job: Callable[[], T]) -> T:
     """Run the blocking `job` and return its result. Raises ValueError instead if too many are running."""
     _take_place()
     future = _THREADS.submit(job)

@@ -106,7 +106,7 @@ def decode_error(status: int, body: bytes, reason_code: str = "") -> ApiError:
             members["__type"].rpartition("#")[2],
             str(members.get("message") or members.get("Message") or ""),
         )
-    except (ValueError, LookupError, TypeError, AttributeError):
+    except ValueError, LookupError, TypeError, AttributeError:
         return ApiError(NOT_AN_API_ERROR, f"The server answers with HTTP status {status}", status=status)
     item, details = members.get("Item"), members.get("CancellationReasons", ())
     return ApiError(

@@ -223,7 +223,7 @@ def _split(text: str) -> _Parts:
 def _exactly(operation: Callable[[Decimal, Decimal], Decimal], left: str, right: str) -> Decimal:
     try:
         return operation(Decimal(left), Decimal(right))
-    except (Overflow, Inexact):
+    except Overflow, Inexact:
         raise too_large() from None
 
 

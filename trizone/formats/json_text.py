@@ -98,7 +98,7 @@ class JsonText:
         """
         try:
             length = self.measure(RECORD_BYTES_MAX)
-        except (json.JSONDecodeError, TooLargeError):
+        except json.JSONDecodeError, TooLargeError:
             length = 0
         return outline_of(self.ahead(length or HEAD_LENGTH))
 
@@ -171,7 +171,7 @@ def outline_of(text: str) -> Outline:
         while name := _NAME.match(text, at):
             outline[json.loads(name[1])] = text[name.end() : name.end() + _FIRST_LENGTH]
             at = _measure(text, name.end())[1]
-    except (json.JSONDecodeError, RecursionError):
+    except json.JSONDecodeError, RecursionError:
         pass
     return outline
 

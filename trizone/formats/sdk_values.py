@@ -179,7 +179,7 @@ def _base64(content: Any) -> Any:
             case _:
                 return content
         return b64encode(data).decode()
-    except (ValueError, TypeError, SyntaxError):
+    except ValueError, TypeError, SyntaxError:
         return content
 
 

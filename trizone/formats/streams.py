@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import codecs
 import io
-import sys
 from collections.abc import Callable, Iterator
 from itertools import chain, islice
 from typing import IO, Any
@@ -47,10 +46,8 @@ class Decompressor(io.RawIOBase):
             self._read = igzip.GzipFile(fileobj=file, mode="rb").read1  # type: ignore[no-untyped-call]
             self._errors = (EOFError, igzip.BadGzipFile, isal_zlib.error)  # type: ignore[assignment]
         elif compression == "ZSTD":
-            if sys.version_info >= (3, 14):
-                from compression import zstd
-            else:
-                from backports import zstd
+            from compression import zstd
+
             self._new_frame = zstd.ZstdDecompressor
             self._frame = zstd.ZstdDecompressor()
             self._read = self._read_zstd

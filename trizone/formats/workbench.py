@@ -19,7 +19,7 @@ def table_request(table: dict[str, Any]) -> dict[str, Any]:
         return _request(table)
     except KeyError as error:
         raise ValueError(f"it lacks {error}") from None
-    except (TypeError, AttributeError):
+    except TypeError, AttributeError:
         raise ValueError("its keys or indexes have an unknown form") from None
 
 

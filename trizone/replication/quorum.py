@@ -6,14 +6,11 @@ During a change of voters the membership is *joint*, and needs a majority of bot
 from __future__ import annotations
 
 from collections.abc import Callable, Container
-from typing import TypeVar
 
 from trizone.replication.membership import Membership
 
-Number = TypeVar("Number", int, float)
 
-
-def reached_by_majority(membership: Membership, value_of: Callable[[int], Number]) -> Number:
+def reached_by_majority[Number: (int, float)](membership: Membership, value_of: Callable[[int], Number]) -> Number:
     """Return the greatest value that a majority of each set of voters has reached or exceeded.
 
     `value_of` gives a voter's value. For match positions, the result is the last position that a majority holds.
@@ -28,7 +25,7 @@ def is_majority(membership: Membership, replicas: Container[int]) -> bool:
     return all(2 * sum(voter in replicas for voter in voters) > len(voters) for voters in membership.sets())
 
 
-def _reached(voters: tuple[int, ...], value_of: Callable[[int], Number]) -> Number:
+def _reached[Number: (int, float)](voters: tuple[int, ...], value_of: Callable[[int], Number]) -> Number:
     """Return the lower median of the voters' values, which is the greatest that more than half have reached."""
     values = sorted(map(value_of, voters))
     return values[(len(values) - 1) // 2]

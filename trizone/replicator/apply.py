@@ -12,7 +12,7 @@ a comparison, called *mending*, have no positions.
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Iterable, Iterator, Sequence
-from typing import Final, Protocol, TypeVar
+from typing import Final, Protocol
 
 from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.requests.call import Call, PartitionSplitError, StalePlanError
@@ -31,7 +31,6 @@ TURN_ROWS: Final = 128
 TURN_BYTES: Final = 512 << 10
 """A partition gets a large request in turns of this size, between which it serves its clients."""
 
-R = TypeVar("R")
 _Rows = Sequence[storage_pb2.RegionalRow]
 _Mend = regions_pb2.MendRequest
 
@@ -77,7 +76,7 @@ class RegionApplier:
         """Apply repair rows from a comparison."""
         return await self._with_retries(lambda: self._mend(request), lambda text: regions_pb2.MendReply(error=text))
 
-    async def _with_retries(self, work: Callable[[], Awaitable[R]], error_reply: Callable[[str], R]) -> R:
+    async def _with_retries[R](self, work: Callable[[], Awaitable[R]], error_reply: Callable[[str], R]) -> R:
         """Run `work`, again after a split or schema change, and turn failures into a reply with `error_reply`."""
         for _ in range(ATTEMPTS_MAX):
             try:

@@ -16,7 +16,7 @@ import logging
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Sequence
 from dataclasses import dataclass
 from enum import Enum, auto
-from typing import Any, Final, NamedTuple, TypeVar
+from typing import Any, Final, NamedTuple
 
 from trizone.cluster.runtime.tasks import start, stop, unwrap
 from trizone.cluster.wire import regions_pb2, storage_pb2
@@ -48,7 +48,6 @@ RETRY_DELAYS_S: Final = (0.1, 0.2, 0.5, 1.0, 2.0, 4.0)
 
 _Rows = Sequence[storage_pb2.RegionalRow]
 _Mend = regions_pb2.MendRequest
-_Reply = TypeVar("_Reply", regions_pb2.DigestReply, regions_pb2.RowsReply, regions_pb2.MendReply)
 
 _log = logging.getLogger(__name__)
 
@@ -255,14 +254,14 @@ class Comparer:
             run.result.mended_there += won
         return won, deleted
 
-    async def _call(
-        self, side: _Side, method: str, request: Any, reply_type: type[_Reply], timeout_s: float = CALL_TIMEOUT_S
-    ) -> _Reply:
+    async def _call[Reply: (regions_pb2.DigestReply, regions_pb2.RowsReply, regions_pb2.MendReply)](
+        self, side: _Side, method: str, request: Any, reply_type: type[Reply], timeout_s: float = CALL_TIMEOUT_S
+    ) -> Reply:
         """Send a request to either region, and repeat it for a while if it is refused. Raises PeerError."""
         request.table.CopyFrom(side.name)
         delays = iter(RETRY_DELAYS_S)
         while True:
-            reply: _Reply
+            reply: Reply
             if side.is_here:
                 reply = await self._local[method](request)
             else:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Iterable
-from typing import Final, TypeVar
+from typing import Final
 
 from google.protobuf.message import DecodeError, Message
 
@@ -16,7 +16,6 @@ CALL_TIMEOUT_S: Final = 20.0
 """How long a call may take: longer than a leader takes to be replaced."""
 
 _log = logging.getLogger(__name__)
-M = TypeVar("M", bound=Message)
 
 
 class PeerError(Exception):
@@ -56,7 +55,7 @@ class PeerRegions:
         """Return the addresses of the region's replicators."""
         return list(self._addresses.get(region, []))
 
-    async def call(
+    async def call[M: Message](
         self, region: str, method: str, request: Message, reply_type: type[M], timeout_s: float = CALL_TIMEOUT_S
     ) -> M:
         """Call `Regions/<method>` on the region's replicators in turn, starting with the last one that answered.

@@ -17,7 +17,7 @@ import asyncio
 from collections import defaultdict
 from collections.abc import Callable, Coroutine
 from functools import partial
-from typing import Any, Final, NamedTuple, TypeVar
+from typing import Any, Final, NamedTuple
 
 from google.protobuf.message import Message
 
@@ -66,8 +66,6 @@ SCRUB_CHECK_INTERVAL_S: Final = 5.0
 """Maximum interval between checks for a due comparison."""
 SILENCE_TIMEOUT_S: Final = 2.0
 """Timeout for a silent node with outstanding requests. It exceeds the long poll for changes."""
-
-Request = TypeVar("Request", bound=Message)
 
 
 class _LastComparison(NamedTuple):
@@ -416,7 +414,7 @@ def _membership_changed_at(table: Table) -> int:
     return max((replica.since for replica in table.replicas), default=0)
 
 
-async def _serve(
+async def _serve[Request: Message](
     request_type: type[Request], handle: Callable[[Request], Coroutine[Any, Any, Message]], message: bytes
 ) -> bytes:
     """Decode a request, pass it to `handle`, and encode the reply."""

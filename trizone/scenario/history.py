@@ -101,7 +101,7 @@ def seen(began: float, ended: float, operation: str, body: bytes, reply: bytes |
         return SeenRequest(began, ended, error)  # the body may have any form
     try:
         attempts = [CallAttempt(began, ended, *each) for each in _members(operation, _object(body), response, outcome)]
-    except (LookupError, TypeError, AttributeError):  # malformed, and the client left before it was refused
+    except LookupError, TypeError, AttributeError:  # malformed, and the client left before it was refused
         attempts = []
     partly = "partly unprocessed" if any(each.failed for each in attempts) else ""
     return SeenRequest(began, ended, error or partly, attempts)

@@ -136,7 +136,7 @@ class _Forwarder(BaseHTTPRequestHandler):
             self._upstream.endheaders(body)
             response = self._upstream.getresponse()
             return response, response.read()
-        except (OSError, http.client.HTTPException):
+        except OSError, http.client.HTTPException:
             return None
 
     def _client_waits(self) -> bool:

@@ -17,7 +17,7 @@ from collections.abc import Callable
 from contextlib import closing, suppress
 from functools import cached_property, partial
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final, TypeVar
+from typing import TYPE_CHECKING, Any, Final
 
 import msgspec
 import orjson
@@ -56,7 +56,6 @@ TRANSFER_WAIT_S: Final = 60
 POLL_S: Final = 0.01
 _TRANSFERS: Final = (EXPORT, IMPORT, BULK_PUT)
 _CREATING: Final = (b"CreateTable", b"RestoreTable", b"ImportTable")
-_Result = TypeVar("_Result")
 _TABLE_ID: Final = re.compile(rb'"TableId":"([^"]+)"')
 
 
@@ -240,7 +239,7 @@ class _SuiteCommands:
         statuses = await self._ask(region, lambda router: router.faults(method, id_))
         return [asdict(each) | {"fault": asdict(each.fault)} for each in statuses]
 
-    async def _ask(self, region: str, call: Callable[[RouterClient], _Result]) -> _Result:
+    async def _ask[Result](self, region: str, call: Callable[[RouterClient], Result]) -> Result:
         """Call the server at its own port, so that a check sees the faults of the suite."""
         variables = {**DUMMY_KEY, "AWS_SESSION_TOKEN": "", "AWS_REGION": region}
         with closing(RouterClient(self._endpoint, variables)) as router:

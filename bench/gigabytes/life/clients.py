@@ -99,7 +99,7 @@ class _Traffic:
                     while request:
                         await self._send(post, *request)
                         request = next(requests, None)
-            except (OSError, EOFError, KeyError):  # the last means that no cluster runs
+            except OSError, EOFError, KeyError:  # the last means that no cluster runs
                 (self.served.puts if request and request[1] else self.served.gets).errors += 1
                 await asyncio.sleep(RECONNECT_S)
 

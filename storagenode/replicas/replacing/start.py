@@ -98,7 +98,7 @@ class StoreStarter:
             for chunk in self._folder.chunks(snapshot):
                 restoration.decode(chunk)()  # `decode` returns the function that writes the chunk
             restoration.open()
-        except (StoreError, OSError):
+        except StoreError, OSError:
             raise
         except Exception:
             _log.exception("the snapshot of partition %d is restored after the start", snapshot.partition)

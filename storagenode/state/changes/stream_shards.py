@@ -131,7 +131,7 @@ def find_shard(store: StoreRows, label: str, known: StreamRange, shard: int) -> 
     return None if found is None or found.shard != shard or _has_expired(found, known) else found
 
 
-def stored_shards(store: StoreRows, label: str, known: StreamRange, start: int) -> Generator[Shard, None, None]:
+def stored_shards(store: StoreRows, label: str, known: StreamRange, start: int) -> Generator[Shard]:
     """Yield the shards that opened at `start` or later, including expired ones that no entry has removed yet."""
     if newest_shard(store, label) == FIRST:
         if start == FIRST:
@@ -147,7 +147,7 @@ def _has_expired(shard: Shard, known: StreamRange) -> bool:
     return 0 < shard.end <= known.trimmed
 
 
-def _rows(store: StoreRows, label: str, start: int) -> Generator[tuple[int, int, int], None, None]:
+def _rows(store: StoreRows, label: str, start: int) -> Generator[tuple[int, int, int]]:
     """Yield (shard, parent, opening position) of the stored shards from `start` on."""
     low, high = layout.meta_key(_name(label, start)), layout.meta_key(_name(label, _LAST))
     with closing(store.rows(low, high)) as rows:

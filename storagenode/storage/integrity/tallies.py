@@ -172,9 +172,7 @@ def require_group(reading: Transaction, key: bytes) -> None:
     _require(reading, *group_of(key))
 
 
-def complete_rows(
-    reading: Transaction, rows: Generator[Row, None, None], low: bytes, high: bytes
-) -> Generator[Row, None, None]:
+def complete_rows(reading: Transaction, rows: Generator[Row], low: bytes, high: bytes) -> Generator[Row]:
     """Pass on the rows of a range, each once all groups up to its own have proved complete. Raises StoreBroken."""
     proved, _ = group_of(low)  # the key up to which the range is known to be complete
     with closing(rows):

@@ -43,7 +43,7 @@ def require_absent(reading: Transaction, key: bytes, verify: Verify) -> None:
 
 def rows_between(
     reading: Transaction, low: bytes, high: bytes, verify: Verify, *, skipped: int = 0, reverse: bool = False
-) -> Generator[Row, None, None]:
+) -> Generator[Row]:
     """The rows with low <= key < high, without the first `skipped` bytes of each key.
 
     The caller verifies these rows, and relies on them only once it has exhausted or closed the generator.
@@ -82,7 +82,7 @@ def rows_from(reading: Transaction, low: bytes) -> Iterable[Row]:
     return rows
 
 
-def reachable_rows(reading: Transaction, low: bytes, high: bytes | None) -> Generator[Row, None, None]:
+def reachable_rows(reading: Transaction, low: bytes, high: bytes | None) -> Generator[Row]:
     """The rows from `low` on, and below `high` if given. Lookups from the root must find them and their neighbours."""
     find, last = reading.get, b""
     _neighbours(reading, low)

@@ -163,19 +163,19 @@ class _RowsInMemory:
         self._probe.expect_rows(layout.COLLECTION, [hash_])
         return 1 << 40
 
-    def rows(self, low: bytes, high: bytes) -> Generator[tuple[bytes, bytes], None, None]:
+    def rows(self, low: bytes, high: bytes) -> Generator[tuple[bytes, bytes]]:
         return self._while_in_memory(self._store.rows(low, high), RowRange(low, high, 1, 1, goes_on=False), b"")
 
     def scan(
         self, start: bytes, end: bytes, *, reverse: bool = False, index: int = 0
-    ) -> Generator[tuple[bytes, bytes], None, None]:
+    ) -> Generator[tuple[bytes, bytes]]:
         first = RowRange(*layout.row_range(start, end, index), 1, 1, reverse, goes_on=False)
         rows = self._store.scan(start, end, reverse=reverse, index=index)
         return self._while_in_memory(rows, first, layout.row_prefix(index))
 
     def _while_in_memory(
-        self, rows: Generator[tuple[bytes, bytes], None, None], piece: RowRange, prefix: bytes
-    ) -> Generator[tuple[bytes, bytes], None, None]:
+        self, rows: Generator[tuple[bytes, bytes]], piece: RowRange, prefix: bytes
+    ) -> Generator[tuple[bytes, bytes]]:
         """Yield rows, whose keys lack `prefix`, and check each piece of their range before it is read."""
         with closing(rows):
             while self._has_pages(_lookups_of_range(piece)):

@@ -120,7 +120,7 @@ class TreeSearch:
                     continue  # one round brings all of them
                 elif leaf := self._row(*lookup):
                     again = lookup[0], lookup[1], leaf
-            except (struct.error, IndexError, _NoSuchPageError):  # LMDB's own read reports the damage
+            except struct.error, IndexError, _NoSuchPageError:  # LMDB's own read reports the damage
                 continue
             if len(self.missing) > missed:
                 left.append(again)

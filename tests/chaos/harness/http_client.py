@@ -126,7 +126,7 @@ class HttpClient:
         head = self._head(operation, len(content), self._new_invocation(), 1)
         try:
             answer = await asyncio.wait_for(self._attempt(head + content), TIMEOUT_S)
-        except (OSError, EOFError, TimeoutError):
+        except OSError, EOFError, TimeoutError:
             await self.close()
             return None
         return _decoded(answer)

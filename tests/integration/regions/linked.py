@@ -9,7 +9,7 @@ from concurrent.futures import Future
 from contextlib import AsyncExitStack
 from pathlib import Path
 from types import TracebackType
-from typing import Any, Self, TypeVar
+from typing import Any, Self
 
 import boto3
 import msgspec
@@ -24,7 +24,6 @@ from trizone.testing.embedded.services import Services
 START_S = 30.0
 WAIT_S = 20.0
 FIRST_PORT = 900
-R = TypeVar("R")
 
 
 class Regions:
@@ -82,7 +81,7 @@ class Regions:
                 self._started.set_exception(error)
             raise
 
-    def run(self, work: Coroutine[Any, Any, R]) -> R:
+    def run[R](self, work: Coroutine[Any, Any, R]) -> R:
         """Run `work` where the clusters run."""
         assert self._loop is not None
         return asyncio.run_coroutine_threadsafe(work, self._loop).result(WAIT_S)

@@ -474,7 +474,7 @@ class SimulatedTransport:
             await server.admit(method, envelope)
             if self._dead or self._network.server_at(reached) is not server:
                 raise TransportError(f"the connection to {address} broke")
-        except (TransportError, asyncio.CancelledError):
+        except TransportError, asyncio.CancelledError:
             self.redial(address, method)
             raise
         return server

@@ -5,11 +5,9 @@ from __future__ import annotations
 import os
 import subprocess
 from dataclasses import replace
-from typing import Final, TypeVar
+from typing import Final
 
 from tests.support.sources import HAS_GIT, ROOT
-
-Plan = TypeVar("Plan")
 
 STORM_FAILED: Final = (
     *(102, 1013, 2055, 3065, 3069, 3089, 3108, 4012, 4032, 4042, 10063, 10090, 10098, 10139, 10168, 10184),
@@ -57,7 +55,7 @@ _SEED_VARIABLE: Final = "TRIZONE_FRESH_SEED"
 _FRESH_FROM: Final = 1_000_000
 
 
-def for_seed(plan: Plan, seed: int) -> Plan:
+def for_seed[Plan](plan: Plan, seed: int) -> Plan:
     """The plan, with encryption for half of the seeds: the odd ones."""
     return replace(plan, encrypted=True) if seed % 2 and seed not in _FAILED_PLAIN else plan
 

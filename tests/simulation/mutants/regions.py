@@ -84,7 +84,7 @@ def cursor_before_the_write() -> Iterator[None]:
         async def sent(self: Link, *arguments: Any) -> None:
             try:
                 await send(self, *arguments)
-            except (PeerError, LinkError):
+            except PeerError, LinkError:
                 return
 
         return sent

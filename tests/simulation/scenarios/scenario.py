@@ -10,7 +10,7 @@ from collections import Counter
 from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 from unittest.mock import patch
 
 from tests.simulation.checkers.honest_status import HonestStatus
@@ -296,10 +296,7 @@ class Tally:
         self.events += other.events
 
 
-R = TypeVar("R", bound=Scenario)
-
-
-def run_scenario(make: Callable[[Path], R]) -> R:
+def run_scenario[R: Scenario](make: Callable[[Path], R]) -> R:
     """Run a scenario from beginning to end."""
     with tempfile.TemporaryDirectory(prefix="trizone-simulation-", dir=fast_folder()) as folder:
         run = make(Path(folder))

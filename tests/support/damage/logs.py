@@ -98,5 +98,5 @@ class LogTrials:
                 return "wrong"
             try:
                 return "harmless" if list(log.read(1, 1, 1 << 30)) == ENTRIES else "wrong"
-            except (LogCorrupt, LogTrimmed):  # a snapshot replaces these entries
+            except LogCorrupt, LogTrimmed:  # a snapshot replaces these entries
                 return "repaired"

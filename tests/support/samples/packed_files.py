@@ -9,13 +9,9 @@ import json
 import lzma
 import tarfile
 import zipfile
+from compression import zstd
 
 from openpyxl import Workbook
-
-try:
-    from compression import zstd
-except ImportError:
-    from backports import zstd
 
 PARTS = [[{"id": {"S": f"{part}-{number}"}, "total": {"N": "100"}} for number in range(3)] for part in range(3)]
 ITEMS = [item for part in PARTS for item in part]

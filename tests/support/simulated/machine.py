@@ -7,12 +7,9 @@ import math
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from random import Random
-from typing import TypeVar
 
 from tests.support.simulated.loop_guard import off_the_loop
 from trizone.cluster.runtime.clock import SoleClock
-
-T = TypeVar("T")
 
 START_OF_TIME = 1_800_000_000.0
 """The calendar's time when a simulation starts."""
@@ -94,7 +91,7 @@ class SimulatedExecutor:
         self._moves = asyncio.Event()
         self._moves.set()
 
-    async def run(self, function: Callable[[], T]) -> T:
+    async def run[T](self, function: Callable[[], T]) -> T:
         """The function's result after a virtual delay."""
         await asyncio.sleep(self._random.uniform(self.fastest, self.slowest))
         await self._slowness.wait()

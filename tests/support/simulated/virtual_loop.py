@@ -10,12 +10,9 @@ from collections.abc import Callable, Coroutine, Mapping
 from contextvars import Context
 from heapq import heappop, heappush
 from itertools import count
-from typing import Any, TypeVar
+from typing import Any
 
 from tests.support.simulated.process import Process, current_process, process_in
-
-T = TypeVar("T")
-
 
 TURNS_MAX = 200_000
 """Turns of the loop at one moment of virtual time."""
@@ -135,7 +132,7 @@ class VirtualLoop(asyncio.SelectorEventLoop):
         process.backlog = None
 
 
-class _NumberedTask(asyncio.Task[T]):
+class _NumberedTask[T](asyncio.Task[T]):
     """A task whose place in a set depends on when it was made and not on where in memory it is.
 
     asyncio keeps tasks in sets, and a task group that fails cancels its tasks in their set's order.
@@ -149,7 +146,7 @@ class _NumberedTask(asyncio.Task[T]):
         return self._number
 
 
-def _make_task(
+def _make_task[T](
     loop: VirtualLoop, work: Coroutine[Any, Any, T], context: Context | None = None, **options: Any
 ) -> asyncio.Task[T]:
     task = _NumberedTask(work, loop=loop, context=context, **options)
@@ -159,7 +156,7 @@ def _make_task(
     return task
 
 
-def run_virtual(main: Coroutine[Any, Any, T], loop: VirtualLoop | None = None) -> T:
+def run_virtual[T](main: Coroutine[Any, Any, T], loop: VirtualLoop | None = None) -> T:
     """Run `main` on a virtual loop of its own, and what it leaves behind to its end by cancelling it."""
     loop = loop or VirtualLoop()
     asyncio.set_event_loop(loop)

@@ -4,15 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Callable, Coroutine
 from functools import wraps
-from typing import Any, ParamSpec, TypeVar
+from typing import Any
 
 from tests.support.simulated.virtual_loop import run_virtual
 
-P = ParamSpec("P")
-T = TypeVar("T")
 
-
-def in_virtual_time(function: Callable[P, Coroutine[Any, Any, T]]) -> Callable[P, T]:
+def in_virtual_time[**P, T](function: Callable[P, Coroutine[Any, Any, T]]) -> Callable[P, T]:
     """Turn a coroutine function into a plain function that runs it with `run_virtual`."""
 
     @wraps(function)

@@ -137,7 +137,7 @@ def outcome(client, create, *updates):
     scans = {}
     try:
         client.put_item(TableName="pets", Item=ITEM)
-    except (ClientError, LookupError):
+    except ClientError, LookupError:
         return "accepted", scans
     table = client.describe_table(TableName="pets")["Table"]
     while any(each["IndexStatus"] != "ACTIVE" for each in table.get(GLOBAL, ())):

@@ -7,6 +7,7 @@ import gzip
 import io
 import json
 import sys
+from compression import zstd
 from random import Random
 
 import pytest
@@ -21,11 +22,6 @@ from trizone.formats.manifests import Export, manifests
 from trizone.formats.reader import read_rows
 from trizone.formats.rows import RECORD_BYTES_MAX, ReadOptions
 from trizone.router.transfers.object_rows import ObjectRows
-
-try:
-    from compression import zstd
-except ImportError:
-    from backports import zstd
 
 
 @pytest.mark.parametrize(

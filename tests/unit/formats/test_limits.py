@@ -6,6 +6,7 @@ import asyncio
 import gzip
 import io
 import json
+from compression import zstd
 from decimal import Decimal
 from random import Random
 
@@ -23,11 +24,6 @@ from trizone.formats.ion_binary import VERSION_MARKER
 from trizone.formats.reader import read_rows
 from trizone.formats.rows import TOO_MANY_VALUES, ReadOptions
 from trizone.formats.streams import compression_of, peek_lines
-
-try:
-    from compression import zstd
-except ImportError:
-    from backports import zstd
 from trizone.router.transfers.object_rows import ObjectRows
 
 pytestmark = pytest.mark.extended

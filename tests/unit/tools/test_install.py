@@ -18,7 +18,7 @@ OPTIMISED = {"CONFIG_ARGS": "'--enable-shared' '--enable-optimizations'"}
 
 def test_optimised_pythons_come_first_and_untested_ones_last():
     plain = rank((3, 14), "/opt/python", {"CONFIG_ARGS": "'--enable-shared'"})
-    assert rank((3, 11), "/usr", {}) == rank((3, 13), "/opt/python", OPTIMISED) < plain
+    assert rank((3, 14), "/usr", {}) == rank((3, 14), "/opt/python", OPTIMISED) < plain
     assert plain < rank((3, 15), "/usr", OPTIMISED)
     assert plain < rank((3, 14), "/usr", OPTIMISED | {"Py_GIL_DISABLED": 1})
 

@@ -83,7 +83,7 @@ def decode_token(token: str, request: bytes, ranges: int, reads: int = 0) -> Pos
 def _key(data: bytes) -> Item:
     try:
         return canonical_item(orjson.loads(data))
-    except (ValueError, ApiError):
+    except ValueError, ApiError:
         raise _invalid() from None
 
 

@@ -14,7 +14,7 @@ import asyncio
 import zlib
 from base64 import b64decode, b64encode
 from collections.abc import AsyncIterator
-from typing import Final, TypeVar
+from typing import Final
 
 import msgspec
 
@@ -37,8 +37,6 @@ PAGE_ROWS: Final = 25
 
 _STACK: Final = STACK_PREFIX
 _CHANGE_SET: Final = "change set "
-
-_Row = TypeVar("_Row", Stack, ChangeSet)
 
 
 class StackStore:
@@ -161,7 +159,9 @@ class StackStore:
                 pass
         return stack
 
-    async def _list(self, rows: InternalRows, prefix: str, kind: type[_Row], limit: int) -> list[_Row]:
+    async def _list[Row: (Stack, ChangeSet)](
+        self, rows: InternalRows, prefix: str, kind: type[Row], limit: int
+    ) -> list[Row]:
         return [_decode(item, kind) async for item in _items(rows, prefix, limit)]
 
     def _rows(self, group: str) -> InternalRows:
@@ -176,7 +176,7 @@ def check_size(row: Stack | ChangeSet, share: float = 1.0) -> bytes:
     return packed
 
 
-def unpack(packed: bytes, kind: type[_Row]) -> _Row:
+def unpack[Row: (Stack, ChangeSet)](packed: bytes, kind: type[Row]) -> Row:
     """Decode a compressed row."""
     return msgspec.json.decode(zlib.decompress(packed), type=kind)
 
@@ -213,5 +213,5 @@ def _encode(row: Stack | ChangeSet, share: float = 1.0) -> Item:
     return {"body": {"B": b64encode(check_size(row, share)).decode()}}
 
 
-def _decode(item: Item, kind: type[_Row]) -> _Row:
+def _decode[Row: (Stack, ChangeSet)](item: Item, kind: type[Row]) -> Row:
     return unpack(b64decode(item["body"]["B"]), kind)

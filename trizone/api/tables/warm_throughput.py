@@ -8,7 +8,7 @@ Recorded DynamoDB responses: DDB-TABLE-039, 061, 128, 134 and 155. Checks raise 
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 import msgspec
 
@@ -25,8 +25,6 @@ GUIDE: Final = (
 )
 _CAPACITY: Final = {"ReadUnitsPerSecond": "ReadCapacityUnits", "WriteUnitsPerSecond": "WriteCapacityUnits"}
 
-_Warm = TypeVar("_Warm", Table, Index)
-
 
 def check_initial_warm_throughput(wanted: Mapping[str, int], table: Table, index: Index | None = None) -> None:
     """Check that the warm throughput of a new table or index is within bounds, and not below its default."""
@@ -39,7 +37,7 @@ def check_initial_warm_throughput(wanted: Mapping[str, int], table: Table, index
         raise validation(f"{INVALID}Requested {member} for WarmThroughput for {place} is lower than {floor}")
 
 
-def with_requested_units(owner: _Warm, table: Table, request: Mapping[str, Any]) -> _Warm:
+def with_requested_units[Warm: (Table, Index)](owner: Warm, table: Table, request: Mapping[str, Any]) -> Warm:
     """Return `table`, or one of its indexes, with the request's OnDemandThroughput and WarmThroughput."""
     index = owner if isinstance(owner, Index) else None
     ceilings = request.get("OnDemandThroughput") or {}
@@ -88,7 +86,7 @@ def with_warm_throughput_kept(before: Table, after: Table) -> Table:
     return _kept(msgspec.structs.replace(after, global_indexes=indexes), warm_units(before), warm_units(after))
 
 
-def _kept(changed: _Warm, before: tuple[int, int], after: tuple[int, int]) -> _Warm:
+def _kept[Warm: (Table, Index)](changed: Warm, before: tuple[int, int], after: tuple[int, int]) -> Warm:
     """Return the table or index with the higher of its (read, write) warm units before and after a change."""
     if after[0] >= before[0] and after[1] >= before[1]:
         return changed

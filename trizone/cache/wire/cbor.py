@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import struct
 from dataclasses import dataclass
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 UNSIGNED, NEGATIVE, BYTES, TEXT, ARRAY, MAP, TAG, SIMPLE = range(8)
 # Tags: the standard ones, and then DAX's own.
@@ -23,8 +23,6 @@ _CONSTANTS = {0xF4: False, 0xF5: True, 0xF6: None}
 _FLOATS = {0xF9: ">e", 0xFA: ">f", 0xFB: ">d"}
 _BREAK = 0xFF
 _BIG_SIZE_MAX = 128  # DynamoDB's largest number takes 53 bytes
-
-T = TypeVar("T")
 
 
 class WireError(Exception):
@@ -50,7 +48,7 @@ class OpenMap(dict[Any, Any]):
     """A map that is written with an indefinite length."""
 
 
-def expect(value: object, kind: type[T]) -> T:
+def expect[T](value: object, kind: type[T]) -> T:
     """The value, which must be of exactly this type."""
     if type(value) is not kind:
         raise WireError(f"expected {kind.__name__}, found {type(value).__name__}")

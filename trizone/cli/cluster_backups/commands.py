@@ -139,7 +139,7 @@ def _time(text: str) -> int:
         else:
             moment = datetime.fromisoformat(text.removesuffix(" UTC"))
             seconds = moment.replace(tzinfo=moment.tzinfo or UTC).timestamp()
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         raise argparse.ArgumentTypeError(f"{text!r} is not a time, such as 2026-12-25T14:30:00Z") from None
     if not 0 < seconds <= time.time() + CLOCKS_DIFFER_S:
         raise argparse.ArgumentTypeError(f"{text!r} is in the future or before 1970; without a zone, a time is UTC")

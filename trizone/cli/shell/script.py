@@ -17,7 +17,6 @@ STATEMENT_LENGTH_MAX: Final = 32_768
 
 _COMMENT: Final = r"--[^\r\n]*+ | /\*.*?\*/"
 _QUOTED: Final = r""" '[^']*+' | "[^"]*+" | `[^`]*+` """
-# The groups below repeat with a plain star: early releases of Python 3.11 match `(?:…)*+` wrongly.
 _FLAGS: Final = re.DOTALL | re.VERBOSE
 # A comment to the end of the line is skipped only with its line end, since the next piece of input may continue it.
 _BETWEEN: Final = re.compile(r"(?: [\s;\ufeff]++ | --[^\r\n]*+[\r\n] | /\*.*?\*/ )*", _FLAGS)

@@ -69,7 +69,7 @@ class _DeployedTemplate:
         except (RefusedError, TemplateError) as error:  # the deployment may have left out the nested stacks, too
             try:
                 self._resolve(client, reads_nested=False)
-            except (RefusedError, TemplateError):
+            except RefusedError, TemplateError:
                 raise error from None
             say(f"The nested stacks are left out. {error}")
         # Projects may share a default stack name. Fingerprints identify the folder from which a stack was deployed.

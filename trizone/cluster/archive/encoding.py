@@ -16,7 +16,7 @@ import contextlib
 import struct
 import zlib
 from collections.abc import Iterator, Sequence
-from typing import Final, NamedTuple, TypeAlias, TypeVar
+from typing import Final, NamedTuple, TypeAlias
 
 import msgspec
 from isal import isal_zlib
@@ -26,7 +26,6 @@ from trizone.cluster.encryption.envelope import EnvelopeError, TableCipher
 from trizone.cluster.objects.store import ObjectStoreError
 from trizone.dynamo.checksum import crc32
 
-T = TypeVar("T")
 VERSION: Final = 1
 BLOCK_BYTES = 64 << 10
 _HEAD: Final = struct.Struct("<BI")
@@ -138,7 +137,7 @@ def in_blocks(rows: Sequence[ChangeRow]) -> Iterator[Sequence[ChangeRow]]:
             start, size = end, 0
 
 
-def unpack(
+def unpack[T](
     run: Run, block: Block | None, packed: bytes, decoder: msgspec.msgpack.Decoder[T], cipher: TableCipher | None = None
 ) -> T:
     """Decode a block, or the index if `block` is None. Raises ArchiveDamagedError and ArchiveKeyError."""
@@ -165,7 +164,7 @@ def encode_document(value: object) -> bytes:
     return 2 * (_HEAD.pack(VERSION, crc32(packed)) + packed)
 
 
-def decode_document(name: str, data: bytes, kind: type[T]) -> T:
+def decode_document[T](name: str, data: bytes, kind: type[T]) -> T:
     """Decode the first intact copy. Raises ArchiveDamagedError."""
     for copy in _copies(data):
         packed = copy[_HEAD.size :]

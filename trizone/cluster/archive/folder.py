@@ -14,7 +14,7 @@ from __future__ import annotations
 import asyncio
 import re
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Sequence
-from typing import Final, NamedTuple, TypeVar
+from typing import Final, NamedTuple
 
 import msgspec
 from msgspec.structs import replace
@@ -32,7 +32,6 @@ from trizone.cluster.runtime.tasks import start, unwrap
 from trizone.dynamo.checksum import crc32
 from trizone.dynamo.table import TableKeys
 
-T = TypeVar("T")
 LISTINGS_MAX: Final = 5
 READS_AT_ONCE: Final = 8
 """A read of an object store takes tens of milliseconds, however small it is."""
@@ -56,7 +55,7 @@ class FoundManifest(NamedTuple):
     damaged: tuple[str, ...] = ()
 
 
-async def in_order(reads: Sequence[Callable[[], Awaitable[T]]], at_once: int = READS_AT_ONCE) -> AsyncIterator[T]:
+async def in_order[T](reads: Sequence[Callable[[], Awaitable[T]]], at_once: int = READS_AT_ONCE) -> AsyncIterator[T]:
     """Run so many reads at a time, and yield their results in order, up to the first error."""
     for first in range(0, len(reads), at_once):
         for result in await asyncio.gather(*map(start, reads[first : first + at_once])):
@@ -73,7 +72,7 @@ async def parents_of(store: ObjectStore, root: str) -> tuple[str, ...]:
     key = root_prefix(root) + FORK
     try:
         return decode_document(key, await store.get(key), Fork).parents
-    except (NoSuchKeyError, ArchiveDamagedError):
+    except NoSuchKeyError, ArchiveDamagedError:
         return ()
 
 
@@ -240,14 +239,14 @@ class TableFolder:
             raise ArchiveDamagedError(run.name)
         return packed
 
-    async def rows(
+    async def rows[T](
         self, run: Run, blocks: list[Block], decoder: msgspec.msgpack.Decoder[T], cipher: TableCipher | None
     ) -> AsyncIterator[T]:
         """The rows of each of these consecutive blocks. Other tasks run between two blocks."""
         async for rows in await self.fetch_rows(run, blocks, decoder, cipher):
             yield rows
 
-    async def fetch_rows(
+    async def fetch_rows[T](
         self, run: Run, blocks: list[Block], decoder: msgspec.msgpack.Decoder[T], cipher: TableCipher | None
     ) -> AsyncIterator[T]:
         """Read the blocks now, and return an iterator that decodes them as `rows` does."""

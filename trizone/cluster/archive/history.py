@@ -17,7 +17,7 @@ from collections.abc import AsyncGenerator, AsyncIterator, Callable, Iterable, I
 from functools import partial
 from heapq import heappop, heappush
 from operator import attrgetter
-from typing import Final, NamedTuple, TypeAlias, TypeVar
+from typing import Final, NamedTuple, TypeAlias
 
 from trizone.cluster.archive.encoding import (
     CHANGES,
@@ -79,10 +79,7 @@ class Tally(NamedTuple):
     read: int
 
 
-_Record = TypeVar("_Record", PastItem, NetChange)
-
-
-async def items_of(folder: TableFolder, source: ArchivedPeriod, keys: KeyRange) -> AsyncGenerator[list[PastItem], None]:
+async def items_of(folder: TableFolder, source: ArchivedPeriod, keys: KeyRange) -> AsyncGenerator[list[PastItem]]:
     """Yield pages of the items in `keys` as of the end of the period of `source`. Raises as `items_at` does.
 
     This is `items_at` with the choice of runs and with recovery from damage. After a damaged or missing object, it
@@ -104,7 +101,7 @@ async def items_of(folder: TableFolder, source: ArchivedPeriod, keys: KeyRange) 
             return
 
 
-async def items_at(folder: TableFolder, contents: Contents, keys: KeyRange) -> AsyncGenerator[list[PastItem], None]:
+async def items_at(folder: TableFolder, contents: Contents, keys: KeyRange) -> AsyncGenerator[list[PastItem]]:
     """Yield pages of the items in `keys` as of `contents.time`, from exactly the runs that `contents` names.
 
     `contents.period` spans the changes to fold: those between the snapshot and that time, and those made while the
@@ -115,7 +112,7 @@ async def items_at(folder: TableFolder, contents: Contents, keys: KeyRange) -> A
             yield page
 
 
-async def tally_items(folder: TableFolder, contents: Contents, keys: KeyRange) -> AsyncGenerator[Tally, None]:
+async def tally_items(folder: TableFolder, contents: Contents, keys: KeyRange) -> AsyncGenerator[Tally]:
     """Verify the items that `items_at` would yield, and yield their totals. Raises likewise."""
     async for rows in _rows_at(folder, contents, keys, RUNS_AHEAD):
         items, size = codec.verified_totals(rows)
@@ -124,7 +121,7 @@ async def tally_items(folder: TableFolder, contents: Contents, keys: KeyRange) -
 
 async def tally_changes(
     folder: TableFolder, contents: Contents, period: Period, keys: KeyRange
-) -> AsyncGenerator[Tally, None]:
+) -> AsyncGenerator[Tally]:
     """Verify the changes of a period, and yield what they add to the totals. Raises as `items_at` does.
 
     It reads every run of `contents` that ends in the period or later.
@@ -203,7 +200,7 @@ def _items(rows: Iterable[ItemRow]) -> Iterator[PastItem]:
     return (PastItem(key, *codec.opened(key, stored)) for key, stored in rows if len(stored) > codec.HEADER_SIZE)
 
 
-def _pages(records: Iterable[_Record]) -> Iterator[list[_Record]]:
+def _pages[Record: (PastItem, NetChange)](records: Iterable[Record]) -> Iterator[list[Record]]:
     page, size = [], 0
     for record in records:
         page.append(record)

@@ -17,7 +17,7 @@ from collections import deque
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from contextlib import suppress
 from functools import partial
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from trizone.cluster.blocks.rows import BlockRow, encode_rows
 from trizone.cluster.catalog.topology import Partition
@@ -35,8 +35,6 @@ BLOCK_BYTES, BLOCK_ROWS = 512 << 10, 1024
 BLOCKS_IN_FLIGHT: Final = 4
 """While clients are active, blocks are smaller, and only one is in flight."""
 RETRY_INTERVAL_S: Final = 0.1
-
-_Result = TypeVar("_Result")
 
 
 class FencedError(ApiError):
@@ -129,7 +127,7 @@ class BlockLoader:
             raise FencedError
 
 
-async def _retried(attempt: Callable[[], Awaitable[_Result]]) -> _Result:
+async def _retried[Result](attempt: Callable[[], Awaitable[Result]]) -> Result:
     """Repeat an attempt for as long as it meets a split or a new schema."""
     while True:
         try:

@@ -8,7 +8,7 @@ from typing import Literal, TypeAlias
 import msgspec
 from msgspec.structs import replace
 
-from trizone.cluster.catalog.records import RecordKind, Value
+from trizone.cluster.catalog.records import RecordKind
 
 JobState: TypeAlias = Literal["RUNNING", "COMPLETED", "FAILED", "CANCELLED"]
 
@@ -82,7 +82,7 @@ class Job(msgspec.Struct, frozen=True, omit_defaults=True):
             return sum(part.fraction * part.total for part in parts) / total
         return sum(part.fraction for part in parts) / max(1, len(parts))
 
-    def details(self, detail_type: type[Value]) -> Value:
+    def details[Value](self, detail_type: type[Value]) -> Value:
         """The decoded `detail`."""
         return msgspec.json.decode(self.detail, type=detail_type)
 

@@ -13,10 +13,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable, Collection, Hashable, Iterable, Mapping
-from typing import Any, NamedTuple, TypeVar
-
-Record = TypeVar("Record")
-Key = TypeVar("Key", bound=Hashable)
+from typing import Any, NamedTuple
 
 EDITS_KEPT = 64
 """How many edits a map remembers. A comparison with an older version scans all records."""
@@ -33,7 +30,7 @@ class _Edit(NamedTuple):
     ids: tuple[int, ...]
 
 
-class RecordMap(dict[int, Record]):
+class RecordMap[Record](dict[int, Record]):
     """One version of the map, with its recent edits and its cached query results. Never change its entries."""
 
     __slots__ = ("edits", "selections", "token", "totals")
@@ -46,7 +43,7 @@ class RecordMap(dict[int, Record]):
         self.totals: dict[Callable[[Record], Iterable[tuple[Any, int]]], Counter[Any]] = {}
 
 
-def changed(
+def changed[Record](
     records: Mapping[int, Record], new: Mapping[int, Record], removed: Collection[int], version: int = 0
 ) -> Mapping[int, Record]:
     """Return a copy of `records` with `new` stored and `removed` deleted, or `records` itself if both are empty.
@@ -66,7 +63,7 @@ def changed(
     return after
 
 
-def _update_cached_queries(before: RecordMap[Record], after: RecordMap[Record], ids: tuple[int, ...]) -> None:
+def _update_cached_queries[Record](before: RecordMap[Record], after: RecordMap[Record], ids: tuple[int, ...]) -> None:
     """Copy the cached query results of `before` to `after`, evaluating only the records with these ids again."""
     for test, known in before.selections.copy().items():  # another thread may add a query
         selected = after.selections[test] = known.copy()
@@ -81,7 +78,7 @@ def _update_cached_queries(before: RecordMap[Record], after: RecordMap[Record], 
         _add(total, (after[id_] for id_ in ids if id_ in after), amounts, 1)
 
 
-def where(records: Mapping[int, Record], test: Callable[[Record], object]) -> Collection[Record]:
+def where[Record](records: Mapping[int, Record], test: Callable[[Record], object]) -> Collection[Record]:
     """Return the records that pass the test, in no particular order."""
     cache = records.selections if isinstance(records, RecordMap) else {}
     if test not in cache:
@@ -89,7 +86,9 @@ def where(records: Mapping[int, Record], test: Callable[[Record], object]) -> Co
     return cache[test].values()
 
 
-def totals(records: Mapping[int, Record], amounts: Callable[[Record], Iterable[tuple[Key, int]]]) -> Counter[Key]:
+def totals[Record, Key: Hashable](
+    records: Mapping[int, Record], amounts: Callable[[Record], Iterable[tuple[Key, int]]]
+) -> Counter[Key]:
     """Return the sums, by key, of the (key, amount) pairs that `amounts` gives for each record.
 
     The caller may change the result. A key whose records have all gone may remain, with a sum of 0.
@@ -101,7 +100,7 @@ def totals(records: Mapping[int, Record], amounts: Callable[[Record], Iterable[t
     return cache[amounts].copy()
 
 
-def _add(
+def _add[Key: Hashable, Record](
     total: Counter[Key], records: Iterable[Record], amounts: Callable[[Record], Iterable[tuple[Key, int]]], sign: int
 ) -> None:
     for record in records:
@@ -109,7 +108,7 @@ def _add(
             total[key] += sign * amount
 
 
-def differing(before: Mapping[int, Record], after: Mapping[int, Record]) -> list[int]:
+def differing[Record](before: Mapping[int, Record], after: Mapping[int, Record]) -> list[int]:
     """Return the sorted ids of the records that were added, replaced or removed. Records are compared by identity."""
     if before is after:
         return []
@@ -118,13 +117,13 @@ def differing(before: Mapping[int, Record], after: Mapping[int, Record]) -> list
     return sorted(id_ for id_ in ids if before.get(id_) is not after.get(id_))
 
 
-def maybe_newer(records: Mapping[int, Record], version: int) -> Iterable[Record]:
+def maybe_newer[Record](records: Mapping[int, Record], version: int) -> Iterable[Record]:
     """Return a superset of the records that have changed after the catalog version `version`."""
     ids = _edited_since(records, lambda edit: edit.version <= version)
     return [records[id_] for id_ in sorted(ids) if id_ in records] if ids else records.values()
 
 
-def _edited_since(records: Mapping[int, Record], is_oldest_wanted: Callable[[_Edit], bool]) -> set[int] | None:
+def _edited_since[Record](records: Mapping[int, Record], is_oldest_wanted: Callable[[_Edit], bool]) -> set[int] | None:
     """Return the ids of all edits back to the newest that passes `is_oldest_wanted`, or None if that is forgotten."""
     ids: set[int] = set()
     for edit in records.edits if isinstance(records, RecordMap) else ():

@@ -10,11 +10,9 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
-from typing import Generic, TypeAlias, TypeVar, cast
+from typing import TypeAlias, cast
 
 import msgspec
-
-Value = TypeVar("Value")
 
 
 @dataclass(frozen=True, slots=True)
@@ -32,7 +30,7 @@ Records: TypeAlias = Mapping[str, Mapping[str, CatalogRecord]]
 """All records, by kind and then by id. The mapping of a kind keeps its identity until one of its records changes."""
 
 
-class RecordKind(Generic[Value]):
+class RecordKind[Value]:
     """Typed access to the records of one kind. `name` is stored, so it never changes."""
 
     def __init__(self, name: str, value_type: type[Value]) -> None:

@@ -116,7 +116,7 @@ def _zone(name: str) -> tzinfo:
 
     try:
         return ZoneInfo(name)
-    except (KeyError, ValueError, OSError):
+    except KeyError, ValueError, OSError:
         raise validation(f"The time zone {name} is not known: give an IANA name, or install tzdata") from None
 
 

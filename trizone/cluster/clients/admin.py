@@ -8,7 +8,7 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Iterator
-from typing import TypeVar
+from typing import cast
 
 from google.protobuf.message import DecodeError, Message
 
@@ -33,21 +33,21 @@ WARN_AFTER_S = 10.0
 
 _HTTP_STATUS_BY_ERROR = {"InternalServerError": 500, "ServiceUnavailable": 503}
 
-Reply = TypeVar(
-    "Reply",
-    admin_pb2.TableReply,
-    admin_pb2.UserReply,
-    admin_pb2.NodeReply,
-    admin_pb2.RecordReply,
-    admin_pb2.ArchiveReply,
-    admin_pb2.RowsReply,
-    admission_pb2.UsageReply,
-    admission_pb2.HotKeysReply,
-    common_pb2.CatalogUpdate,
-)
 Updates = AsyncIterator[common_pb2.CatalogUpdate]
 
 _log = logging.getLogger(__name__)
+
+type AdminReply = (
+    admin_pb2.TableReply
+    | admin_pb2.UserReply
+    | admin_pb2.NodeReply
+    | admin_pb2.RecordReply
+    | admin_pb2.ArchiveReply
+    | admin_pb2.RowsReply
+    | admission_pb2.UsageReply
+    | admission_pb2.HotKeysReply
+    | common_pb2.CatalogUpdate
+)
 
 
 class NoLeaderError(Exception):
@@ -69,7 +69,7 @@ class AdminClient:
         # When to warn that `follow` finds no leader. None while it finds one; infinite once it has warned.
         self._warn_at: float | None = None
 
-    async def call(
+    async def call[Reply: AdminReply](
         self,
         method: str,
         request: Message,
@@ -168,12 +168,12 @@ class AdminClient:
                 ", ".join(sorted(self._addresses)),
             )
 
-    async def _call_member(
+    async def _call_member[Reply: AdminReply](
         self, address: str, method: str, message: bytes, kind: type[Reply], seconds: float
     ) -> Reply | None:
         """Call one member and update the presumed leader. Return None if it gives no readable reply."""
         try:
-            reply = kind.FromString(await self._transport.call(address, method, message, seconds))
+            reply = cast(Reply, kind.FromString(await self._transport.call(address, method, message, seconds)))
         except (TransportError, OSError, DecodeError) as error:
             _log.debug("auto-admin %s did not answer %s: %s", address, method, error)
             self._demote(address)

@@ -136,7 +136,7 @@ class ArchiveClient:
         try:
             async with asyncio.timeout(TIMEOUT_S):
                 reply = await self._admin.call(METHOD, request, admin_pb2.ArchiveReply, TIMEOUT_S)
-        except (NoLeaderError, TimeoutError):
+        except NoLeaderError, TimeoutError:
             raise unavailable("No auto-admin answers: backups and restores are not possible now") from None
         raise_for_error(reply)
         return reply

@@ -294,7 +294,7 @@ class CatalogClient:
                 update = await self._admin.call(
                     "Admin/Refresh", request, common_pb2.CatalogUpdate, seconds, await_election=False
                 )
-        except (NoLeaderError, TimeoutError):
+        except NoLeaderError, TimeoutError:
             return False
         self._admin.contact.heard(update.leader_run)
         self._take(update)

@@ -7,7 +7,7 @@ import logging
 from collections.abc import Awaitable, Callable
 
 from trizone.cluster.catalog.convert import record_to_wire, table_from_wire
-from trizone.cluster.catalog.records import CatalogRecord, RecordKind, Value
+from trizone.cluster.catalog.records import CatalogRecord, RecordKind
 from trizone.cluster.catalog.splits import SPLIT_METHOD
 from trizone.cluster.catalog.topology import Partition
 from trizone.cluster.clients.admin import AdminClient, NoLeaderError, raise_for_error
@@ -71,7 +71,7 @@ class CatalogChanges:
         reply = await self._submit("Admin/DeleteTable", admin_pb2.TableRequest(name=name, table_version=table_version))
         return table_from_wire(reply.table).table
 
-    async def change_record(
+    async def change_record[Value](
         self, kind: RecordKind[Value], record_id: str, modify: Callable[[Value | None], Value | None]
     ) -> Value | None:
         """Replace a record's value by `modify(value)`, and return that once this process's copy shows it.
@@ -102,7 +102,7 @@ class CatalogChanges:
         try:
             async with asyncio.timeout(CHANGE_TIMEOUT):
                 reply = await self._admin.call(method, request, admin_pb2.TableReply, CHANGE_TIMEOUT)
-        except (NoLeaderError, TimeoutError):
+        except NoLeaderError, TimeoutError:
             _log.warning("no auto-admin answered %s as the leader", method)
             raise unavailable("No auto-admin answers: tables cannot be changed now, reads and writes go on") from None
         raise_for_error(reply)

@@ -7,7 +7,7 @@ from collections import defaultdict
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 from functools import partial
-from typing import Annotated, Any, Final, Generic, Literal, TypeVar
+from typing import Annotated, Any, Final, Literal
 
 import msgspec
 from google.protobuf.message import Message
@@ -25,7 +25,7 @@ from trizone.cluster.catalog.throttling import DEFAULT_POLICY, POLICIES, POLICY_
 from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.catalog.upgrade_hold import HELD, UPGRADES
 from trizone.cluster.catalog.witnesses import witnessed_names
-from trizone.cluster.clients.admin import AdminClient, InDoubtError, NoLeaderError, Reply, raise_for_error
+from trizone.cluster.clients.admin import AdminClient, AdminReply, InDoubtError, NoLeaderError, raise_for_error
 from trizone.cluster.clients.records import RecordClient
 from trizone.cluster.clients.split_keys import cut_at
 from trizone.cluster.features import SUPPORTED_LEVEL, Feature
@@ -45,7 +45,6 @@ ATTEMPTS_MAX: Final = 20
 REPORTED_OBJECTS_MAX: Final = 8
 """For each table, to keep the catalog small. One damaged object is enough to cause a new snapshot."""
 IN_DOUBT: Final = "Auto-admin's leader changed during this command. Check whether it took effect before you repeat it."
-Result = TypeVar("Result")
 
 
 class AdminConnection:
@@ -58,7 +57,9 @@ class AdminConnection:
         self.records = RecordClient(admin, self.cluster_id)
         self._topology = known
 
-    async def call(self, method: str, request: Message, kind: type[Reply], consequence: str = "") -> Reply:
+    async def call[Reply: AdminReply](
+        self, method: str, request: Message, kind: type[Reply], consequence: str = ""
+    ) -> Reply:
         """The leader's reply. `consequence` ends the error's sentence if there is no leader."""
         try:
             return await self.client.call(method, request, kind, TIMEOUT_S, repeat_in_doubt=False)
@@ -79,12 +80,12 @@ class AdminConnection:
         self._topology = self._topology.with_update(update_from_wire(update))
         return self._topology
 
-    async def run(self, command: AdminCommand[Result]) -> Result:
+    async def run[Result](self, command: AdminCommand[Result]) -> Result:
         """The command's result."""
         return await command.run(self)
 
 
-class AdminCommand(msgspec.Struct, Generic[Result], frozen=True, forbid_unknown_fields=True):
+class AdminCommand[Result](msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """The base of all commands. A subclass's fields are its arguments, and its `run` carries it out.
 
     The names of subclasses and of their fields are on the wire. An answer has the type that `run` returns.

@@ -7,7 +7,7 @@ from collections.abc import Callable
 
 from trizone.cluster.catalog.conflict import Conflict
 from trizone.cluster.catalog.convert import record_from_wire, record_to_wire
-from trizone.cluster.catalog.records import CatalogRecord, RecordKind, Value
+from trizone.cluster.catalog.records import CatalogRecord, RecordKind
 from trizone.cluster.clients.admin import AdminClient, NoLeaderError, raise_for_error
 from trizone.cluster.wire import admin_pb2
 from trizone.dynamo.errors import unavailable
@@ -25,7 +25,7 @@ class RecordClient:
         self.visible_at = (0, 0)
         """The catalog's (epoch, version) that includes all changes made through this client."""
 
-    async def change(
+    async def change[Value](
         self, kind: RecordKind[Value], record_id: str, modify: Callable[[Value | None], Value | None]
     ) -> Value | None:
         """Replace the record's current value by `modify(value)`, and return that. None stands for a missing record.
@@ -44,7 +44,7 @@ class RecordClient:
                         current = await self._call(CatalogRecord(key, body, current.version), write=True)
                     if body == current.body:  # otherwise another writer came first, and `current` is its record
                         return value
-        except (NoLeaderError, TimeoutError):
+        except NoLeaderError, TimeoutError:
             if sent:
                 raise unavailable("Auto-admin stopped answering: the change may or may not have been made") from None
             raise unavailable("No auto-admin answers: the catalog cannot be changed now") from None

@@ -205,7 +205,7 @@ async def _call_all(
     async def call(address: str) -> bytes:
         try:
             return await transport.call(address, method, message, timeout_s)
-        except (TransportError, OSError):
+        except TransportError, OSError:
             return b""
 
     answers = await asyncio.gather(*map(call, addresses))

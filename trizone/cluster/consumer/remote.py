@@ -7,7 +7,6 @@ and stores the progress. `RemoteHost` is the consumer's side, and `answer` the r
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable
-from typing import TypeVar
 
 import msgspec
 
@@ -16,8 +15,6 @@ from trizone.dynamo.errors import unavailable, validation
 from trizone.dynamo.triggers.failures import Failure
 from trizone.dynamo.triggers.mappings import EventSourceMapping
 from trizone.dynamo.triggers.progress import MappingProgress
-
-_Value = TypeVar("_Value")
 
 
 class RemoteHost(Host):
@@ -50,7 +47,7 @@ class RemoteHost(Host):
     async def injected(self) -> InjectedFaults:
         return await self._call("injected", msgspec.json.Decoder(InjectedFaults))
 
-    async def _call(self, method: str, result: msgspec.json.Decoder[_Value], *arguments: object) -> _Value:
+    async def _call[Value](self, method: str, result: msgspec.json.Decoder[Value], *arguments: object) -> Value:
         try:
             return result.decode(await self._send(method, msgspec.json.encode(arguments)))
         except msgspec.DecodeError as error:
@@ -74,7 +71,7 @@ async def answer(host: Host, method: str, body: bytes) -> bytes:
     return msgspec.json.encode(await calls[method]())
 
 
-def _arguments(body: bytes, kinds: type[_Value]) -> _Value:
+def _arguments[Value](body: bytes, kinds: type[Value]) -> Value:
     try:
         return msgspec.json.decode(body, type=kinds)
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:

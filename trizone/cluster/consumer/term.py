@@ -11,7 +11,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, field
-from typing import Final, TypeVar
+from typing import Final
 
 import orjson
 from msgspec.structs import replace
@@ -42,8 +42,6 @@ PAUSE_MIN_S: Final = 0.1
 PAUSE_MAX_S: Final = 2.0
 REFUSED_PAUSE_MAX_S: Final = 30.0
 """After an error that is no outage, such as a stream that is gone."""
-
-T = TypeVar("T")
 
 
 @dataclass
@@ -125,7 +123,7 @@ class Term:
         else:
             self._problems.pop(who, None)
 
-    async def with_retries(self, request: Callable[[], Awaitable[T]]) -> T:
+    async def with_retries[T](self, request: Callable[[], Awaitable[T]]) -> T:
         """The host's answer, however many tries that takes."""
         outage, refusal = Backoff(PAUSE_MIN_S, PAUSE_MAX_S), Backoff(PAUSE_MIN_S, REFUSED_PAUSE_MAX_S)
         try:

@@ -80,7 +80,7 @@ class TableCipher:
 
     def open_rows(
         self, rows: Iterable[tuple[bytes, bytes]], prefix: bytes, unreadable: bytes
-    ) -> Generator[tuple[bytes, bytes], None, None]:
+    ) -> Generator[tuple[bytes, bytes]]:
         """As `open` for each (key, envelope), in less time. The associated data is `prefix` and the key.
 
         `unreadable` stands for the value of a row that cannot be opened.

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from base64 import b64encode
 from collections.abc import Mapping
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 import msgspec
 
@@ -27,8 +27,6 @@ _STATES: Final = {
     "PendingReplicaDeletion": (INVALID_STATE, "is pending replica deletion."),
     "PendingImport": (INVALID_STATE, "is pending import."),
 }
-
-T = TypeVar("T")
 
 
 class _KeyMetadata(msgspec.Struct, rename="pascal"):
@@ -100,7 +98,7 @@ class KmsService:
         """Close the idle connections."""
         self._client.close()
 
-    async def _call(self, operation: str, key: str, request: dict[str, Any], shape: type[T]) -> T:
+    async def _call[T](self, operation: str, key: str, request: dict[str, Any], shape: type[T]) -> T:
         try:
             return await self._client.call(f"TrentService.{operation}", request, shape, CALL_TIMEOUT_S)
         except HttpError as error:

@@ -10,13 +10,11 @@ import asyncio
 import threading
 from collections.abc import Callable
 from functools import partial
-from typing import Final, TypeVar
+from typing import Final
 
 from trizone.cluster.runtime.clock import Clock
 from trizone.cluster.runtime.executor import InlineExecutor
 from trizone.cluster.runtime.local_disk import LocalDisk, LocalFile
-
-T = TypeVar("T")
 
 POLL_INTERVAL_S: Final = 0.05
 BLOCKED_POLLS_MAX: Final = 60
@@ -98,7 +96,7 @@ class _SlowInlineExecutor(InlineExecutor):
     def __init__(self, delay: SyncDelay) -> None:
         self._delay = delay
 
-    async def run(self, function: Callable[[], T]) -> T:
+    async def run[T](self, function: Callable[[], T]) -> T:
         await asyncio.sleep(0)  # as in the base class, callbacks that are due run first
         if self._delay.seconds:
             await self._delay.wait()

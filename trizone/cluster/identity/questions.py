@@ -5,15 +5,12 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Awaitable, Callable, Hashable, Iterable
 from functools import partial
-from typing import Generic, TypeVar
 
 from trizone.cluster.net.transport import TransportError
 from trizone.cluster.runtime.tasks import start, stop, unwrap
 
-Answer = TypeVar("Answer")
 
-
-class Questions(Generic[Answer]):
+class Questions[Answer]:
     """Asks each question once at a time, and repeats its answer for `kept_s`.
 
     A question outlives a caller that gives up, so that one's next attempt finds the answer.

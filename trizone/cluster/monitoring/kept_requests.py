@@ -10,7 +10,7 @@ answered. Routers may share an address, so a query names those that the client h
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Annotated, Final, Generic, Literal, TypeAlias, TypeVar
+from typing import Annotated, Final, Literal, TypeAlias
 from urllib.parse import parse_qsl, quote, urlencode
 
 import msgspec
@@ -28,7 +28,6 @@ KeptKind: TypeAlias = Literal["server error", "slow", "client error", "shed"]
 WEIGHTS_MAX: Final[dict[KeptKind, int]] = {"server error": 2_000, "slow": 2_000, "client error": 1_000, "shed": 1_000}
 """Each kind has its own room, so that a flood of one displaces no other. Shed requests were throttled, or refused for
 overload."""
-_Record = TypeVar("_Record")
 
 
 class RouterIdentity(msgspec.Struct, frozen=True):
@@ -80,11 +79,11 @@ class KeptQuery(msgspec.Struct, frozen=True, omit_defaults=True):
         return is_wanted and record.matches(self.table or None, errors=self.errors)
 
 
-class KeptPage(msgspec.Struct, Generic[_Record], frozen=True):
+class KeptPage[Record](msgspec.Struct, frozen=True):
     """One router's records, oldest first."""
 
     router: RouterIdentity
-    records: list[_Record]
+    records: list[Record]
 
 
 class KeptRequests:

@@ -11,7 +11,7 @@ import re
 from collections import deque
 from collections.abc import Callable, Iterator
 from itertools import islice
-from typing import Final, Generic, TypeVar
+from typing import Final
 
 import msgspec
 from msgspec.structs import replace
@@ -31,7 +31,6 @@ CURSORS_MAX: Final = 64
 WATCH_SECONDS: Final = 10.0
 """Recording stops this long after the last poll."""
 HIDDEN: Final = "Hidden: you may not read this whole table."
-_Record = TypeVar("_Record")
 
 
 class RequestPart(msgspec.Struct):
@@ -220,24 +219,24 @@ class FeedPage(FeedPosition, frozen=True):
     captures_values: bool = False
 
 
-class BoundedRecords(Generic[_Record]):
+class BoundedRecords[Record]:
     """The latest records, up to a total weight. It iterates from the oldest."""
 
     def __init__(self, weight_max: int) -> None:
         self._weight_max, self._weight = weight_max, 0
-        self._records: deque[tuple[_Record, int]] = deque()
+        self._records: deque[tuple[Record, int]] = deque()
 
-    def __iter__(self) -> Iterator[_Record]:
+    def __iter__(self) -> Iterator[Record]:
         return (record for record, _ in self._records)
 
-    def add(self, record: _Record, weight: int = 1) -> None:
+    def add(self, record: Record, weight: int = 1) -> None:
         """Append a record, and drop the oldest until the rest fit."""
         self._records.append((record, weight))
         self._weight += weight
         while self._weight > self._weight_max:
             self._weight -= self._records.popleft()[1]
 
-    def newest(self, count: int) -> list[_Record]:
+    def newest(self, count: int) -> list[Record]:
         """Return the last `count` records, or all if there are fewer."""
         return [record for record, _ in islice(reversed(self._records), count)][::-1]
 
@@ -247,7 +246,7 @@ class BoundedRecords(Generic[_Record]):
         self._weight = 0
 
 
-class RecordRing(Generic[_Record]):
+class RecordRing[Record]:
     """The latest records, up to a total weight. `name` is alphanumeric and differs for each start of each router."""
 
     def __init__(self, name: str, clock: Clock, weight_max: int = RECORDS_MAX) -> None:
@@ -258,9 +257,9 @@ class RecordRing(Generic[_Record]):
         self._until = 0.0
         self._count = 0
         self._resumed_at = 0  # `_count` when recording last stopped; an earlier cursor has a gap
-        self._records = BoundedRecords[_Record](weight_max)
+        self._records = BoundedRecords[Record](weight_max)
 
-    def add(self, record: _Record, weight: int = 1) -> None:
+    def add(self, record: Record, weight: int = 1) -> None:
         """Record a request. Call it only while `watched`. If the last poll is too old, stop and drop all records."""
         self._count += 1
         self._records.add(record, weight)
@@ -269,7 +268,7 @@ class RecordRing(Generic[_Record]):
         if not self.watched:
             self._records.clear()
 
-    def _since(self, cursors: bytes) -> tuple[tuple[str, int, int, bool], list[_Record]]:
+    def _since(self, cursors: bytes) -> tuple[tuple[str, int, int, bool], list[Record]]:
         """Serve a poll, which turns recording on for `WATCH_SECONDS`.
 
         Return a `FeedPosition`'s members (feed, next, skipped, gap), and the records after this ring's cursor. A

@@ -87,9 +87,9 @@ class StatusServer:
             async with asyncio.timeout(READ_SECONDS):
                 head = await reader.readuntil(b"\r\n\r\n")
             answer = await self._answer(head)
-        except (TimeoutError, asyncio.LimitOverrunError):
+        except TimeoutError, asyncio.LimitOverrunError:
             answer = _StatusResponse(400, b"the request's head did not come whole\n")
-        except (asyncio.IncompleteReadError, ConnectionError):
+        except asyncio.IncompleteReadError, ConnectionError:
             writer.close()
             return
         try:

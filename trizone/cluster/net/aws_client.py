@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import ssl
 from collections.abc import Mapping
-from typing import Any, TypeVar
+from typing import Any
 
 import msgspec
 import orjson
@@ -14,8 +14,6 @@ from trizone.cluster.runtime.clock import Clock
 from trizone.cluster.security.signing import SigningKey, signed_headers
 from trizone.dynamo.errors import NOT_AN_API_ERROR, ApiError, decode_error
 from trizone.dynamo.reasons import REASON_HEADER
-
-_Result = TypeVar("_Result")
 
 
 def emulator_key(access_key: str, secret: str, region: str, service: str) -> SigningKey:
@@ -49,13 +47,15 @@ class AwsClient:
             headers = signed_headers(self.key, self._clock.signing_time(), method, path, headers, body)
         return await self._http.request(method, path, headers, body, timeout_s)
 
-    async def call(self, target: str, request: Mapping[str, Any], shape: type[_Result], timeout_s: float) -> _Result:
+    async def call[Result](
+        self, target: str, request: Mapping[str, Any], shape: type[Result], timeout_s: float
+    ) -> Result:
         """Call an operation of the JSON 1.1 protocol, and return its decoded result. Raises ApiError."""
         headers = {"content-type": "application/x-amz-json-1.1", "x-amz-target": target}
         body = body_of(await self.send("POST", "/", headers, orjson.dumps(request), timeout_s))
         try:
             return msgspec.json.decode(body, type=shape)
-        except (ValueError, msgspec.DecodeError, RecursionError):
+        except ValueError, msgspec.DecodeError, RecursionError:
             raise ApiError(NOT_AN_API_ERROR, "The result has the wrong form", status=200) from None
 
     def close(self) -> None:

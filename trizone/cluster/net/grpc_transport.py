@@ -151,7 +151,7 @@ class _ClientStream:
     async def receive(self) -> bytes | None:
         try:
             message = await self._call.read()
-        except (aio.AioRpcError, aio.UsageError, asyncio.InvalidStateError):
+        except aio.AioRpcError, aio.UsageError, asyncio.InvalidStateError:
             return None
         except asyncio.CancelledError:
             if _cancelled_by_caller():
@@ -369,7 +369,7 @@ class GrpcTransport:
         """One request and its answer. Raises TransportError."""
         try:
             return await self._call(address, method, message, timeout, to)
-        except (TransportError, asyncio.CancelledError):  # a caller's own timeout cancels it
+        except TransportError, asyncio.CancelledError:  # a caller's own timeout cancels it
             self._channels.redial(self._target(address, method, to))
             raise
 
@@ -377,7 +377,7 @@ class GrpcTransport:
         """Open a stream; returns when the peer has accepted it. Raises TransportError."""
         try:
             return await self._open_stream(address, method, to)
-        except (TransportError, asyncio.CancelledError):
+        except TransportError, asyncio.CancelledError:
             self._channels.redial(self._target(address, method, to))
             raise
 

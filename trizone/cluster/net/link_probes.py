@@ -77,7 +77,7 @@ class ProbedLink:
     async def _is_echoed(self, message: bytes, timeout_s: float, to: Envelope) -> bool:
         try:
             await self._transport.call(self.address, self._method, message, timeout_s, to)
-        except (TransportError, OSError):
+        except TransportError, OSError:
             return False
         return True
 

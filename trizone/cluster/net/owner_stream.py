@@ -130,7 +130,7 @@ class OwnerStream:
             for address in self._addresses:
                 try:
                     stream = await self._transport.open_stream(address, self._method, self._to)
-                except (TransportError, OSError):
+                except TransportError, OSError:
                     continue
                 await self._follow(BatchedStream(stream))
                 self._transport.redial(address, self._method)  # the owner's name may have led to a standby

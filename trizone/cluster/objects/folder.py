@@ -12,7 +12,6 @@ import sys
 from collections.abc import AsyncIterator, Callable
 from functools import partial
 from pathlib import Path
-from typing import TypeVar
 
 from trizone.cluster.objects.store import (
     AccessDeniedError,
@@ -28,7 +27,6 @@ from trizone.cluster.runtime.local_disk import LocalDisk
 from trizone.cluster.system.files import FINDER_FILE, sync_file
 from trizone.cluster.system.write_back import write_back
 
-T = TypeVar("T")
 _PARTIAL = ".trizone-partial"
 AMPLE_RESERVES = 4
 AMPLE_SHARE = 0.1
@@ -80,7 +78,7 @@ class FolderStore:
         ample = max(AMPLE_RESERVES * self._reserve(key), AMPLE_SHARE * usage.total)
         return not usage.total or usage.free - size >= ample
 
-    async def _run(self, work: Callable[[], T]) -> T:
+    async def _run[T](self, work: Callable[[], T]) -> T:
         try:
             return await asyncio.to_thread(work)
         except OSError as error:
@@ -133,7 +131,7 @@ class FolderStore:
             with self._path(key).open("rb") as file:
                 file.seek(start)
                 return file.read(-1 if end is None else end - start)
-        except (FileNotFoundError, IsADirectoryError, NotADirectoryError):
+        except FileNotFoundError, IsADirectoryError, NotADirectoryError:
             raise NoSuchKeyError(f"The key {key} does not exist") from None
 
     def _entries(self, folder: str, prefix: str) -> tuple[ObjectInfo | str, ...]:

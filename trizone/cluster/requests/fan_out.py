@@ -4,25 +4,22 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Callable
-from typing import TypeVar
 
 from trizone.cluster.catalog.topology import Partition
 from trizone.cluster.key_range import ALL_KEYS, KeyRange
 from trizone.cluster.requests.call import PartitionSplitError
 from trizone.cluster.requests.partition_map import RoutingView
 
-_Result = TypeVar("_Result")
 
-
-async def fan_out(
-    view: RoutingView, table: int, ask: Callable[[Partition], Awaitable[_Result]], keys: KeyRange = ALL_KEYS
-) -> list[_Result]:
+async def fan_out[Result](
+    view: RoutingView, table: int, ask: Callable[[Partition], Awaitable[Result]], keys: KeyRange = ALL_KEYS
+) -> list[Result]:
     """The results of `ask` for the partitions that overlap `keys`, in key order. All are asked at once.
 
     If `ask` raises PartitionSplitError, the partition's children take its place. Other errors propagate.
     """
 
-    async def results_of(partition: Partition) -> list[_Result]:
+    async def results_of(partition: Partition) -> list[Result]:
         try:
             return [await ask(partition)]
         except PartitionSplitError:

@@ -15,7 +15,7 @@ from __future__ import annotations
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Mapping, Sequence
 from itertools import accumulate, pairwise
-from typing import Any, Final, Generic, TypeAlias, TypeVar
+from typing import Any, Final, TypeAlias
 
 from trizone.cluster.features import Feature
 from trizone.cluster.requests.call import Call
@@ -27,13 +27,12 @@ from trizone.cluster.wire import storage_pb2
 GROUP_WRITES_MAX: Final = 100
 """The most items in one group. A retry scans the whole group, so groups stay small."""
 
-_Operation = TypeVar("_Operation")
 _Write: TypeAlias = PlainPut | storage_pb2.Put | storage_pb2.Update | storage_pb2.Delete
 _Contribution: TypeAlias = tuple[Sequence[bytes], int]
 """The row keys and the bytes that a call adds to a group."""
 
 
-class CallGroup(ABC, Generic[_Operation]):
+class CallGroup[Operation](ABC):
     """Calls of one kind on distinct items, planned with the same view of partition and table."""
 
     def __init__(self, first: PendingRequest) -> None:
@@ -46,11 +45,11 @@ class CallGroup(ABC, Generic[_Operation]):
 
     @staticmethod
     @abstractmethod
-    def share(operation: _Operation, call: Call) -> _Contribution | None:
+    def share(operation: Operation, call: Call) -> _Contribution | None:
         """Return the row keys and the bytes that the call would add to a group, or None if it must travel alone."""
 
     @abstractmethod
-    def _fill_operation(self, sent: storage_pb2.Request, operations: list[_Operation]) -> None:
+    def _fill_operation(self, sent: storage_pb2.Request, operations: list[Operation]) -> None:
         """Write the calls' operations into `sent`. It may reorder `requests` to match the message."""
 
     def fill(self, sent: storage_pb2.Request, first_id: int, now: float) -> None:

@@ -22,7 +22,7 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Callable, Mapping, Sized
 from dataclasses import dataclass
-from typing import Protocol, TypeAlias, TypeVar
+from typing import Protocol, TypeAlias
 
 import msgspec
 
@@ -318,10 +318,7 @@ class Routes:
             del self.leaders[partition]
 
 
-_Key = TypeVar("_Key")
-
-
-def _is_unexpired(times: dict[_Key, float], key: _Key, now: float) -> bool:
+def _is_unexpired[Key](times: dict[Key, float], key: Key, now: float) -> bool:
     """Return whether `now` is before the key's expiry time in `times`. An entry that has expired is deleted."""
     until = times.get(key)
     if until is None:

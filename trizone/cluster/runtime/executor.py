@@ -7,15 +7,13 @@ from collections.abc import Callable
 from contextlib import suppress
 from queue import SimpleQueue
 from threading import Thread
-from typing import Any, Protocol, TypeVar
-
-T = TypeVar("T")
+from typing import Any, Protocol
 
 
 class BlockingExecutor(Protocol):
     """Runs blocking functions away from the event loop."""
 
-    async def run(self, function: Callable[[], T]) -> T:
+    async def run[T](self, function: Callable[[], T]) -> T:
         """The function's result, or its exception."""
         ...
 
@@ -27,7 +25,7 @@ class BlockingExecutor(Protocol):
 class InlineExecutor:
     """Runs functions on the event loop. For writes without a sync, which take less time than the way to a thread."""
 
-    async def run(self, function: Callable[[], T]) -> T:
+    async def run[T](self, function: Callable[[], T]) -> T:
         """Run `function` once the callbacks that are due have run, so that their messages leave first."""
         await asyncio.sleep(0)
         return function()
@@ -39,7 +37,7 @@ class InlineExecutor:
 class LoopThreads:
     """Runs functions in the event loop's own threads, which start when they are first needed."""
 
-    async def run(self, function: Callable[[], T]) -> T:
+    async def run[T](self, function: Callable[[], T]) -> T:
         """Run `function` in a thread."""
         return await asyncio.to_thread(function)
 
@@ -61,7 +59,7 @@ class ThreadExecutor:
         for thread in self._threads:
             thread.start()
 
-    async def run(self, function: Callable[[], T]) -> T:
+    async def run[T](self, function: Callable[[], T]) -> T:
         """Run `function` in the pool. Raises RuntimeError when it is closed."""
         if self._closed:
             raise RuntimeError("the threads have ended")

@@ -45,5 +45,5 @@ def container_port() -> int | None:
     """The port in `PORT_FILE`, inside the image."""
     try:
         return int(PORT_FILE.read_bytes()) if is_image() else None
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return None

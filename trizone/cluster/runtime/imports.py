@@ -9,29 +9,26 @@ from __future__ import annotations
 import gc
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import contextmanager
-from typing import Any, TypeVar
-
-_Key = TypeVar("_Key")
-_Value = TypeVar("_Value")
+from typing import Any
 
 
-class LazyMapping(Mapping[_Key, _Value]):
+class LazyMapping[Key, Value](Mapping[Key, Value]):
     """A read-only mapping whose keys are known at once, and whose values are loaded on first use and then kept.
 
     `load` returns a key's value, typically by importing a module. It must not return None, which means "not loaded
     yet".
     """
 
-    def __init__(self, keys: Iterable[_Key], load: Callable[[_Key], _Value]) -> None:
-        self._values: dict[_Key, _Value | None] = dict.fromkeys(keys)
+    def __init__(self, keys: Iterable[Key], load: Callable[[Key], Value]) -> None:
+        self._values: dict[Key, Value | None] = dict.fromkeys(keys)
         self._load = load
 
-    def __getitem__(self, key: _Key) -> _Value:
+    def __getitem__(self, key: Key) -> Value:
         if (value := self._values[key]) is None:
             value = self._values[key] = self._load(key)
         return value
 
-    def get(self, key: _Key, default: Any = None) -> Any:
+    def get(self, key: Key, default: Any = None) -> Any:
         """Return the key's value, or `default` for an unknown key.
 
         Unlike `Mapping.get`, let a KeyError of `load` through.
@@ -41,7 +38,7 @@ class LazyMapping(Mapping[_Key, _Value]):
     def __contains__(self, key: object) -> bool:
         return key in self._values
 
-    def __iter__(self) -> Iterator[_Key]:
+    def __iter__(self) -> Iterator[Key]:
         return iter(self._values)
 
     def __len__(self) -> int:

@@ -101,7 +101,7 @@ class LocalDisk:
         """Whether there is a file or folder of this name. Raises OSError if that is unknown."""
         try:
             os.stat(path)
-        except (FileNotFoundError, NotADirectoryError):
+        except FileNotFoundError, NotADirectoryError:
             return False
         return True
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import asyncio
 from collections import deque
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from trizone.cluster.runtime.clock import Clock
 from trizone.cluster.runtime.steps import Steps
@@ -21,8 +21,6 @@ PAUSE_ITERATIONS: Final = 4
 OVERRUN_PAUSE_SHARE: Final = 0.5
 """A turn's time beyond `TURN_MAX_S` adds this share to the pause, so that the requests which it held up can end."""
 
-_Result = TypeVar("_Result")
-
 
 class StepRunner:
     """Gives a router's long computations their steps in rotation. They share one turn, however many there are."""
@@ -32,10 +30,10 @@ class StepRunner:
         self._waiting: deque[tuple[Steps[Any], asyncio.Future[Any]]] = deque()
         self._is_scheduled = False
 
-    def run(self, steps: Steps[_Result]) -> asyncio.Future[_Result]:
+    def run[Result](self, steps: Steps[Result]) -> asyncio.Future[Result]:
         """Return the future of the steps' result or exception. Cancelling it drops the remaining steps."""
         loop = asyncio.get_running_loop()
-        future: asyncio.Future[_Result] = loop.create_future()
+        future: asyncio.Future[Result] = loop.create_future()
         self._waiting.append((steps, future))
         if not self._is_scheduled:
             self._is_scheduled = True

@@ -7,27 +7,25 @@ input, so the result and the order of errors do not depend on the size.
 from __future__ import annotations
 
 from collections.abc import Callable, Generator, Iterable
-from typing import Final, TypeAlias, TypeVar
+from typing import Final
 
 SLICE_BYTES: Final = 1 << 20
 """Hashing, searching or compressing this much takes a few milliseconds at most."""
 
-_Input = TypeVar("_Input")
-_Result = TypeVar("_Result")
-Steps: TypeAlias = Generator[None, None, _Result]
+type Steps[Result] = Generator[None, None, Result]
 
 
-def at_once(steps: Steps[_Result]) -> _Result:
+def at_once[Result](steps: Steps[Result]) -> Result:
     """Run all steps without a pause, and return the result."""
     try:
         while True:
             next(steps)
     except StopIteration as end:
-        result: _Result = end.value
+        result: Result = end.value
         return result
 
 
-def map_steps(function: Callable[[_Input], _Result], inputs: Iterable[_Input]) -> Steps[list[_Result]]:
+def map_steps[Input, Result](function: Callable[[Input], Result], inputs: Iterable[Input]) -> Steps[list[Result]]:
     """Apply the function to one input in each step, and return the results."""
     results = []
     for each in inputs:

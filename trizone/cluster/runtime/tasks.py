@@ -12,7 +12,7 @@ import contextlib
 import logging
 from collections import Counter
 from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine
-from typing import Any, Final, Generic, TypeVar
+from typing import Any, Final
 
 from trizone.cluster.features import TooOldError
 from trizone.dynamo.backoff import Backoff
@@ -24,7 +24,6 @@ PAUSE_MAX_S: Final = 10.0
 RESTARTS: Final[Counter[str]] = Counter()
 """The failures of restarting tasks in this process, by name."""
 
-T = TypeVar("T")
 _log = logging.getLogger(__name__)
 
 
@@ -125,7 +124,7 @@ async def _restart_on_error(name: str, work: Callable[[], Awaitable[None]]) -> N
 # --- work whose caller waits for it ---
 
 
-def start(work: Callable[[], Awaitable[T]]) -> asyncio.Task[T | Exception]:
+def start[T](work: Callable[[], Awaitable[T]]) -> asyncio.Task[T | Exception]:
     """Run `work` as a task that returns its exception instead of raising it. Pass the task's result to `unwrap`.
 
     This keeps expected errors apart from bugs: the simulation counts any task that raises as a bug.
@@ -140,7 +139,7 @@ def start(work: Callable[[], Awaitable[T]]) -> asyncio.Task[T | Exception]:
     return asyncio.create_task(run())
 
 
-def unwrap(result: T | Exception) -> T:
+def unwrap[T](result: T | Exception) -> T:
     """Return the value of a task from `start`, or raise its error."""
     if isinstance(result, Exception):
         raise result
@@ -155,7 +154,7 @@ async def stop(*tasks: asyncio.Future[Any]) -> None:
 
 
 @contextlib.asynccontextmanager
-async def read_ahead(source: AsyncIterator[T]) -> AsyncIterator[AsyncIterator[T]]:
+async def read_ahead[T](source: AsyncIterator[T]) -> AsyncIterator[AsyncIterator[T]]:
     """Provide an iterator that fetches the next value of `source` while the caller works on the current one.
 
     Leaving the context cancels the fetch in progress.
@@ -167,7 +166,7 @@ async def read_ahead(source: AsyncIterator[T]) -> AsyncIterator[AsyncIterator[T]
         await stop(iterator.pending)
 
 
-class _ReadAhead(Generic[T]):
+class _ReadAhead[T]:
     """The iterator of `read_ahead`. `pending` is the task that fetches the next value."""
 
     def __init__(self, source: AsyncIterator[T]) -> None:

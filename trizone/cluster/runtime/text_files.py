@@ -44,7 +44,7 @@ def parse_toml(content: bytes, parse_float: Callable[[str], Any] = float) -> dic
         last_line = text.rstrip("\n").count("\n") + 1
         message = str(error).replace("at end of document", f"at the end of line {last_line}")
         raise TextError(message + _pasted(text, message)) from None
-    except (ValueError, ArithmeticError, RecursionError):
+    except ValueError, ArithmeticError, RecursionError:
         raise TextError("a number is too long, or a value is nested too deeply") from None
 
 

@@ -17,5 +17,5 @@ def lifetimes_in(content: bytes, use: str, file: str) -> list[CertificateLifetim
     """Return those of all certificates in a PEM file, or none if one of them cannot be parsed."""
     try:
         return [lifetime_of(each, use, file) for each in x509.load_pem_x509_certificates(content)]
-    except (ValueError, x509.InvalidVersion):
+    except ValueError, x509.InvalidVersion:
         return []

@@ -18,7 +18,7 @@ from email.utils import parsedate_tz
 from hashlib import sha256
 from hmac import HMAC, compare_digest, digest
 from itertools import repeat
-from typing import Generic, NamedTuple, Protocol, TypeVar
+from typing import NamedTuple, Protocol
 
 import msgspec
 
@@ -108,9 +108,6 @@ class SecretHolder(Protocol):
         ...
 
 
-H = TypeVar("H", bound=SecretHolder)
-
-
 def unrecognized() -> ApiError:
     """`UnrecognizedClientException`: no such access key, or a token that is not its own."""
     return ApiError("UnrecognizedClientException", INVALID_TOKEN)
@@ -127,7 +124,7 @@ def access_key(header: str) -> str:
     return rest.partition("/")[0].strip() if found else ""
 
 
-class Verifier(Generic[H]):
+class Verifier[H: SecretHolder]:
     """Verifies requests to one region's endpoint. Keeps derived signing keys, and nothing else of a request.
 
     `holder_of` finds the holder of (access key, session token), or raises ApiError: `unrecognized`, `expired_token`.

@@ -34,6 +34,6 @@ def allows_mincore() -> bool:
         trial = subprocess.run(
             command, stdin=subprocess.DEVNULL, capture_output=True, timeout=_TRIAL_TIMEOUT_S, check=False
         )
-    except (OSError, subprocess.TimeoutExpired):
+    except OSError, subprocess.TimeoutExpired:
         return False
     return trial.returncode == 0

@@ -224,7 +224,7 @@ class TimeKeeper:
             answer = await self._transport.call(
                 node.address, METHOD, own.SerializeToString(), CALL_TIMEOUT_S, Envelope(node.id)
             )
-        except (TransportError, OSError):
+        except TransportError, OSError:
             answer = b""
         return node_pb2.ClockState.FromString(answer)
 

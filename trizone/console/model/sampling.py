@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections import defaultdict, deque
 from collections.abc import Callable, Hashable, Sequence
-from typing import Final, Generic, NamedTuple, TypeVar
+from typing import Final, NamedTuple
 
 from trizone.console.model.actions import ApiAction, Json
 from trizone.console.model.paging import Send
@@ -31,23 +31,22 @@ SEGMENTS: Final = 8
 ROUNDS: Final = 5
 UNITS_MAX: Final = 2_000
 """No further round starts after so many read units: 8 MB of a table."""
-_Kept = TypeVar("_Kept")
 
 
-class ItemSample(NamedTuple, Generic[_Kept]):
+class ItemSample[Kept](NamedTuple):
     """What was kept of each item, whether the search has no others, and the read units that it took."""
 
-    items: list[_Kept]
+    items: list[Kept]
     is_whole: bool
     units: float
 
 
-def read_sample(send: Send, search: ApiAction, items_max: int, keep: Callable[[Item], _Kept]) -> ItemSample[_Kept]:
+def read_sample[Kept](send: Send, search: ApiAction, items_max: int, keep: Callable[[Item], Kept]) -> ItemSample[Kept]:
     """Read about `items_max` results of a Scan or Query, until throttled. `keep` shrinks an item. Raises ApiError."""
     segments: list[Json] = [{"Segment": at, "TotalSegments": SEGMENTS} for at in range(SEGMENTS)]
     waiting = deque(segments if search.operation == "Scan" else [{}])
     request = search.request | {"Limit": items_max // (ROUNDS * len(waiting)), "ReturnConsumedCapacity": "TOTAL"}
-    items: list[_Kept] = []
+    items: list[Kept] = []
     units = 0.0
     while waiting and len(items) < items_max and units < UNITS_MAX:
         for _ in range(len(waiting)):

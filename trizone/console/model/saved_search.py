@@ -37,7 +37,7 @@ def saved_search(text: str, table: TableSpec) -> SavedSearch:
         return SavedSearch()
     try:
         saved = msgspec.json.decode(text, type=SavedSearch)
-    except (msgspec.DecodeError, RecursionError):
+    except msgspec.DecodeError, RecursionError:
         return SavedSearch()
     if saved.statement and not is_read(ApiAction("ExecuteStatement", {"Statement": saved.statement})):
         return SavedSearch()

@@ -4,14 +4,13 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Callable
-from typing import Final, TypeVar
+from typing import Final
 
 from nicegui import ui
 
 from trizone.console.pages.widgets import ActionButton, ProblemLine, box, link_tabs, message_of, text
 from trizone.console.session import EXPECTED_ERRORS, ConsoleSession
 
-T = TypeVar("T")
 SECTIONS: Final = {
     "Cluster": "/",
     "Tables": "/tables",
@@ -58,7 +57,7 @@ class PageFrame:
     def _set_visibility(self, state: str) -> None:
         self._visible = state == "visible"
 
-    async def live(
+    async def live[T](
         self, read: Callable[[], T], show: Callable[[T], object], interval_s: float, *, while_hidden: bool = False
     ) -> Callable[[], Awaitable[None]]:
         """Show each new result of the blocking `read`, now and regularly. Returns a function that does so at once."""

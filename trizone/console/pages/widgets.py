@@ -6,7 +6,6 @@ import contextlib
 import inspect
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from functools import partial
-from typing import Generic, TypeVar
 
 from nicegui import ui
 from nicegui.elements.mixins.text_element import TextElement
@@ -17,7 +16,6 @@ from trizone.dynamo.errors import ApiError
 from trizone.errors import AccessError
 from trizone.toolkit.client.router_client import ADVICE
 
-T = TypeVar("T")
 MESSAGE_LENGTH_MAX = 1_000
 FIELD_PROPS = "outlined dense spellcheck=false maxlength=100000"
 """NiceGUI drops a message above 1 MB. Without a maxlength, the server would keep a field's earlier text."""
@@ -171,7 +169,7 @@ class ModeSwitch:
             button.props["aria-pressed"] = each == label
 
 
-class Redrawn(Generic[T]):
+class Redrawn[T]:
     """A container that is drawn again only when its data changes."""
 
     def __init__(self, classes: str, draw: Callable[[T], object]) -> None:

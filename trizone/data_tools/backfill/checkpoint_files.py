@@ -74,7 +74,7 @@ class CheckpointFiles(CheckpointFile):
         with self._reporting(), self.failed_path.open("rb") as file:
             try:
                 return [(each["Key"], each["Error"]) for each in map(json.loads, islice(file, count))]
-            except (ValueError, LookupError, TypeError):  # somebody has edited it
+            except ValueError, LookupError, TypeError:  # somebody has edited it
                 return []
 
     def save(self, content: dict[str, Any]) -> None:

@@ -112,7 +112,7 @@ class BackfillUndo:
                 try:
                     self._pass.run(self._visit, self._writers, self._report_status)
                     self._target.verify()
-                except (CommandError, KeyboardInterrupt):
+                except CommandError, KeyboardInterrupt:
                     if self._counts.items and not self._options.is_dry_run:
                         self._warn(f"Stopped with {self._counts.summary()}. The same command restores the rest.")
                     raise

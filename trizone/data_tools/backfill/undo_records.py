@@ -9,7 +9,7 @@ from __future__ import annotations
 import codecs
 from collections.abc import Iterable
 from contextlib import suppress
-from typing import Final, TypeVar
+from typing import Final
 
 import msgspec
 
@@ -41,9 +41,6 @@ class UndoRecord(msgspec.Struct, frozen=True, omit_defaults=True):
     withdrawn: bool = False
 
 
-_Record = TypeVar("_Record", UndoHeader, UndoRecord)
-
-
 def record_of(change: GuardedChange) -> UndoRecord:
     """Return the record that undoes the change."""
     old = {name: change.old[name] for name in change.names if name in change.old}
@@ -57,7 +54,7 @@ def encode_line(record: UndoHeader | UndoRecord) -> bytes:
     return msgspec.json.encode({"undo_format": FORMAT, "checksum": checksum(content), "record": content}) + b"\n"
 
 
-def decode_line(line: bytes, kind: type[_Record]) -> _Record:
+def decode_line[Record: (UndoHeader, UndoRecord)](line: bytes, kind: type[Record]) -> Record:
     """Parse and verify a line. Raises ValueError with the end of a sentence about it."""
     try:
         match msgspec.json.decode(line.removeprefix(codecs.BOM_UTF8)):
@@ -67,7 +64,7 @@ def decode_line(line: bytes, kind: type[_Record]) -> _Record:
                 return msgspec.convert(content, kind)
             case _:
                 raise ValueError
-    except (ValueError, RecursionError, msgspec.MsgspecError):
+    except ValueError, RecursionError, msgspec.MsgspecError:
         problem = "is damaged" if kind is UndoRecord else "is damaged, or is not the start of an undo file in UTF-8"
     raise ValueError(problem)
 

@@ -11,7 +11,7 @@ from collections import defaultdict
 from collections.abc import Sequence
 from math import ceil
 from statistics import fmean
-from typing import Final, NamedTuple, TypeVar
+from typing import Final, NamedTuple
 
 from trizone.data_tools.design import key_findings, remedies
 from trizone.data_tools.design.extrapolation import in_production
@@ -46,7 +46,6 @@ EXAMPLES: Final = 5
 """This many runs of each pattern are kept, to be verified on a cluster."""
 GROUPS: Final = 8
 """This many of the commonest callers get a run each, and all others share as many runs."""
-_Element = TypeVar("_Element")
 
 
 class PlannedRead(NamedTuple):
@@ -199,7 +198,7 @@ def _caller_groups(pattern: AccessPattern, among: list[SampleItem]) -> list[list
     return [*callers[:GROUPS], *(others[at : at + size] for at in range(0, len(others), size))]
 
 
-def _spaced(elements: Sequence[_Element], most: int) -> list[_Element]:
+def _spaced[Element](elements: Sequence[Element], most: int) -> list[Element]:
     """Return up to `most` evenly spaced elements."""
     count = min(most, len(elements))
     return [elements[place * len(elements) // count] for place in range(count)]

@@ -117,6 +117,6 @@ def _delimiter(text: str) -> str:
 def _encoding(text: str) -> str:
     try:
         "a".encode(text or "utf-8")
-    except (LookupError, ValueError):
+    except LookupError, ValueError:
         raise argparse.ArgumentTypeError(f"{text!r} is not an encoding, such as cp1252") from None
     return text

@@ -81,7 +81,7 @@ def checked_schema(content: Any, place: str) -> TableSpec:
         return schema_of(content)
     except (ValueError, ApiError) as error:
         raise CommandError(f"The schema {place} is not valid: {error}.") from None
-    except (LookupError, TypeError, AttributeError, RecursionError):
+    except LookupError, TypeError, AttributeError, RecursionError:
         raise CommandError(f"{place} is neither the output of DescribeTable nor the input of CreateTable.") from None
 
 

@@ -12,7 +12,7 @@ from base64 import b64encode
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from pathlib import Path, PurePosixPath
-from typing import Final, TypeVar
+from typing import Final
 
 import msgspec
 
@@ -26,7 +26,6 @@ from trizone.formats.manifests import FILES, NAME_LETTERS, SUMMARY, data_files
 from trizone.formats.rows import Format
 from trizone.toolkit.terminal.progress import ProgressEvent
 
-T = TypeVar("T")
 FORMATS: Final[dict[str, Format]] = {
     "csv": "CSV",
     "tsv": "CSV",
@@ -326,7 +325,7 @@ def _add_export(source: Source, manifest: Path, data: Path, summary: _Summary) -
     return set(paths)
 
 
-def _read(path: Path, decode: Callable[[bytes], T], reporter: ImportReporter) -> T:
+def _read[T](path: Path, decode: Callable[[bytes], T], reporter: ImportReporter) -> T:
     """Decode a manifest, and compare it with the checksum beside it, if there is one."""
     content = read_limited(path, FILE_BYTES_MAX if path.name == SUMMARY else FILES_BYTES_MAX)
     try:

@@ -78,5 +78,5 @@ async def import_in_worker(job: ImportJob, folder: Path, on_progress: ProgressCa
 async def _next_message(output: asyncio.StreamReader) -> WorkerMessage:
     try:
         return msgspec.json.decode(await output.readline(), type=WorkerMessage)
-    except (ValueError, msgspec.DecodeError):  # the line is too long, cut off or missing
+    except ValueError, msgspec.DecodeError:  # the line is too long, cut off or missing
         return WorkerMessage(error="The import's process ended unexpectedly, so its tables may be incomplete.")

@@ -9,11 +9,9 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from functools import lru_cache
-from typing import Literal, TypeAlias, TypeVar
+from typing import Literal, TypeAlias
 
 import msgspec
-
-_Term = TypeVar("_Term")
 
 
 class Node(msgspec.Struct, frozen=True, array_like=True, tag=True, tag_field="node"):
@@ -198,7 +196,7 @@ def decode_projection(data: bytes) -> Projection:
     return _projection_decoder.decode(data)
 
 
-def balanced(join: Callable[[_Term, _Term], _Term], terms: Sequence[_Term]) -> _Term:
+def balanced[Term](join: Callable[[Term, Term], Term], terms: Sequence[Term]) -> Term:
     """Join one or more terms into a balanced tree, in which they keep their order of evaluation."""
     if len(terms) == 1:
         return terms[0]

@@ -104,5 +104,5 @@ def first_failure(payload: bytes, records: Sequence[Record]) -> int | None:
             return 0
         places = {record.sequence: at for at, record in enumerate(records)}
         return min((places[each["itemIdentifier"]] for each in failures), default=None)
-    except (ValueError, LookupError, TypeError, AttributeError):
+    except ValueError, LookupError, TypeError, AttributeError:
         return 0

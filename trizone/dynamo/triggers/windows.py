@@ -51,6 +51,6 @@ class TumblingWindow:
         try:
             state = orjson.loads(outcome.payload)["state"]
             self._state, self.is_too_large = state, len(orjson.dumps(state)) > STATE_BYTES_MAX
-        except (ValueError, LookupError, TypeError):
+        except ValueError, LookupError, TypeError:
             return Raised('With a tumbling window, the function must return an object with "state"', outcome.request_id)
         return outcome

@@ -21,7 +21,7 @@ def packed(elements: Sequence[AttributeValue]) -> bytes | None:
     """Pack number values, each rounded to the nearest float. Return None if one is no number or is out of range."""
     try:
         return struct.pack(f"<{len(elements)}f", *[float(element["N"]) for element in elements])
-    except (KeyError, OverflowError):
+    except KeyError, OverflowError:
         return None
 
 

@@ -70,7 +70,7 @@ def _valid(value: Any) -> AttributeValue | None:
     """Return the value in canonical form, or None if it is not valid DynamoDB JSON."""
     try:
         return canonical_value(standard_value(value, set())) if _has_tags_only(value) else None
-    except (ApiError, ValueError, RecursionError):
+    except ApiError, ValueError, RecursionError:
         return None
 
 

@@ -104,7 +104,7 @@ class TemplateDocument:
             found = place_of(value, step) or found
             try:
                 value = value[step]
-            except (LookupError, TypeError):
+            except LookupError, TypeError:
                 break
         return found
 

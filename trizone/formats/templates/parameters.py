@@ -97,7 +97,7 @@ class TemplateParameter:
         work.spend(("Parameters", self.name), comparisons // COMPARISONS_PER_STEP)
         try:
             return not re.fullmatch(pattern, text, re.ASCII)
-        except (re.error, OverflowError, RecursionError):
+        except re.error, OverflowError, RecursionError:
             return False
 
 

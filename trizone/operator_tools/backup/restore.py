@@ -17,7 +17,7 @@ from collections import Counter
 from collections.abc import Container
 from functools import partial
 from pathlib import Path
-from typing import Final, NamedTuple, TypeVar
+from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
@@ -83,7 +83,6 @@ from trizone.toolkit.terminal.progress import (
 )
 from trizone.toolkit.terminal.text import counted
 
-T = TypeVar("T")
 JOBS_AT_ONCE = 32
 _NOT_UPGRADED: Final = "that needs the new version on every process: finish the upgrade, then run the restore again"
 
@@ -320,7 +319,7 @@ async def _check_keys(store: ObjectStore, plans: list[_Plan], unlock: Unlock, *,
                 raise CommandError(f"Nothing was restored. Table {definition.name}: {error}", code=1) from None
             except ArchiveKeyError as error:
                 refused[definition.name] = Choice(None, str(error))
-            except (ArchiveDamagedError, NotArchivedError):
+            except ArchiveDamagedError, NotArchivedError:
                 continue  # its job reports that, or finds an earlier moment
     if refused and not any_works:
         raise CommandError(f"Nothing was restored. Table {min(refused)}: {refused[min(refused)].problem}", code=1)
@@ -465,7 +464,7 @@ async def _add_backups(
             listing.add("backup", key, "left out", f"not listed: {error.message.rstrip('.')}. {which}")
 
 
-def _unless_stored(new: T, stored: T | None) -> T:
+def _unless_stored[T](new: T, stored: T | None) -> T:
     return stored or new
 
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Callable, Collection, Iterable
-from typing import Final, TypeVar
+from typing import Final
 
 from trizone.cluster.archive.records import BACKUPS, Backup, backup_id, recorded_table
 from trizone.cluster.catalog.topology import Topology
@@ -21,7 +21,6 @@ from trizone.operator_tools.backup.patience import Patience
 from trizone.operator_tools.backup.verify import ArchiveCheck
 from trizone.toolkit.terminal.progress import NO_STATUS, ProgressCallback, ProgressEvent, status_of_parts
 
-T = TypeVar("T")
 CALLS_AT_ONCE: Final = 8
 """Auto-admin changes the catalog in turns, so more calls would only delay the changes of others."""
 DELETED: Final = "Its new backup was deleted with DeleteBackup or by another command"
@@ -137,7 +136,7 @@ async def delete_records(admin: AdminConnection, keys: Collection[str]) -> None:
     await for_each(keys, lambda key: admin.records.change(BACKUPS, key, lambda _: None))
 
 
-async def for_each(items: Iterable[T], work: Callable[[T], Awaitable[object]]) -> None:
+async def for_each[T](items: Iterable[T], work: Callable[[T], Awaitable[object]]) -> None:
     """Do the work for each item, `CALLS_AT_ONCE` at a time. An error ends the others' work, and is raised."""
     waiting = iter(items)
 

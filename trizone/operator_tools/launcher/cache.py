@@ -28,7 +28,7 @@ def cache_member(
     """
     try:
         probe_port(host, port)
-    except (OSError, OverflowError):
+    except OSError, OverflowError:
         raise CommandError(f"The cache cannot use port {port}; name another with --dax-port.") from None
     settings = CacheSettings(
         cluster_id=cluster.cluster_id,

@@ -16,7 +16,6 @@ from trizone.cluster.settings import (
     AutoAdminSettings,
     ReplicatorSettings,
     RouterSettings,
-    S,
     Settings,
     SettingsError,
     StorageNodeSettings,
@@ -194,7 +193,7 @@ def with_settings(member: ProcessSpec, settings: Mapping[str, str]) -> ProcessSp
     return ProcessSpec(member.record, overridden(member.settings, settings))
 
 
-def overridden(settings: S, values: Mapping[str, str]) -> S:
+def overridden[S: Settings](settings: S, values: Mapping[str, str]) -> S:
     """Return the settings with the values of --set. Raises CommandError."""
     try:
         changed = with_values(settings, values)

@@ -72,5 +72,5 @@ def _listen(host: str, port: int | None, preferred: int) -> socket.socket:
             return socket.create_server((host, preferred))
     try:
         return socket.create_server((host, port or 0))
-    except (OSError, OverflowError):
+    except OSError, OverflowError:
         raise CommandError(f"The console cannot use port {port}; name another with --console-port.") from None

@@ -30,7 +30,7 @@ async def http_get(address: str, path: str, *, https: bool = False) -> bytes | N
                 answer = await reader.read()
             finally:
                 writer.close()
-    except (OSError, TimeoutError):
+    except OSError, TimeoutError:
         return None
     head, _, body = answer.partition(b"\r\n\r\n")
     return body if head.split()[1:2] == [b"200"] else None

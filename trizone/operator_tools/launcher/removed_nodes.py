@@ -31,5 +31,5 @@ def _id_in(folder: Path) -> int | None:
     """Return the node id that is stored in a node's folder, or None if it cannot be read."""
     try:
         return msgspec.json.decode((folder / FILE_NAME).read_bytes(), type=Identity).node
-    except (OSError, msgspec.DecodeError):
+    except OSError, msgspec.DecodeError:
         return None

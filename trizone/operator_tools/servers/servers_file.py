@@ -9,7 +9,7 @@ import re
 from collections.abc import Collection, Iterator
 from dataclasses import dataclass
 from ipaddress import AddressValueError, IPv4Address
-from typing import Annotated, Any, Final, Literal, TypeVar
+from typing import Annotated, Any, Final, Literal
 
 import msgspec
 from msgspec import Meta
@@ -32,7 +32,6 @@ _HIDDEN_FOLDERS: Final = ("home", "root", "tmp", "var/tmp", "run", "dev", "proc"
 """The unit hides these from its process, or they are no place for data."""
 
 _Count = Annotated[int, Meta(ge=0, le=PROCESSES_MAX)]
-_Section = TypeVar("_Section", bound=msgspec.Struct)
 
 
 class BackupPlan(msgspec.Struct, frozen=True):
@@ -126,7 +125,7 @@ class ServersFile:
     def _line_of_server(self, zone: str, index: int) -> int:
         return line_of_entry(self._text, ("zones", zone), index, self._zones[zone][index])
 
-    def _section(self, table: object, kind: type[_Section], *path: str) -> _Section:
+    def _section[Section: msgspec.Struct](self, table: object, kind: type[Section], *path: str) -> Section:
         known = kind.__struct_fields__
         for key in table if isinstance(table, dict) else ():
             if key not in known:

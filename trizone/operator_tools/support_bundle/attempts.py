@@ -7,13 +7,11 @@ import http.client
 import threading
 from collections.abc import Awaitable, Callable
 from concurrent.futures import Future
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 from trizone.cluster.net.transport import TransportError
 from trizone.errors import AccessError, ClientError
 from trizone.toolkit.client.router_client import ADVICE
-
-_Answer = TypeVar("_Answer")
 
 
 class NoAnswer(NamedTuple):
@@ -22,7 +20,7 @@ class NoAnswer(NamedTuple):
     reason: str
 
 
-async def attempt(work: Awaitable[_Answer], timeout_s: float) -> _Answer | NoAnswer:
+async def attempt[Answer](work: Awaitable[Answer], timeout_s: float) -> Answer | NoAnswer:
     """Return the result of `work`, or why there is none after `timeout_s`."""
     try:
         async with asyncio.timeout(timeout_s):
@@ -41,9 +39,9 @@ async def attempt(work: Awaitable[_Answer], timeout_s: float) -> _Answer | NoAns
         return NoAnswer(f"Its answer cannot be read ({type(error).__name__}).")
 
 
-async def in_thread(work: Callable[[], _Answer]) -> _Answer:
+async def in_thread[Answer](work: Callable[[], Answer]) -> Answer:
     """Run blocking work. Unlike that of `asyncio.to_thread`, a thread that hangs does not keep the program alive."""
-    result: Future[_Answer] = Future()
+    result: Future[Answer] = Future()
     result.set_running_or_notify_cancel()  # so that a timeout cannot cancel it, and a late result can still be set
 
     def run() -> None:

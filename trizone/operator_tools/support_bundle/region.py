@@ -14,7 +14,7 @@ import time
 from collections.abc import Awaitable, Callable, Iterator, Sequence
 from contextlib import AsyncExitStack
 from pathlib import Path
-from typing import NamedTuple, TypeAlias, TypeVar
+from typing import NamedTuple, TypeAlias
 
 import msgspec
 
@@ -39,7 +39,6 @@ from trizone.toolkit.client.status_model import Status
 from trizone.toolkit.client.target import Endpoint, SettingsFiles
 from trizone.toolkit.local.data_directory import ProcessRecord
 
-_Answer = TypeVar("_Answer")
 _ReadKept: TypeAlias = Callable[[Sequence[RouterClient]], tuple[object, list[str]]]
 """Returns a file's content, and a sentence for each router that is missing from it. Raises ClientError."""
 
@@ -268,7 +267,7 @@ class RegionCollector:
         is_remote = isinstance(target, Endpoint) and not sources.is_loopback(target.address)
         return not sources.is_loopback(address) or (not is_remote and sources.is_loopback(process.address))
 
-    def _ask(self, work: Callable[[], _Answer]) -> Awaitable[_Answer | NoAnswer]:
+    def _ask[Answer](self, work: Callable[[], Answer]) -> Awaitable[Answer | NoAnswer]:
         return attempt(in_thread(work), self._source_timeout_s)
 
 

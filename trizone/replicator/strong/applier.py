@@ -151,7 +151,7 @@ class JournalApplier:
                     raise error_of(result.failure)
                 if result.write.stopped:
                     self._log.stopped, self._stopped_key = result.write.stopped, call.key
-        except (StalePlanError, NotInRegionError):  # the schema or the partitions have changed
+        except StalePlanError, NotInRegionError:  # the schema or the partitions have changed
             return False
         except ApiError as error:
             self.error = f"the table takes no writes: {error.message}"

@@ -20,7 +20,7 @@ from dataclasses import dataclass, field
 from functools import partial
 from itertools import count
 from math import inf
-from typing import Final, TypeVar
+from typing import Final
 
 from trizone.cluster.catalog.topology import Partition
 from trizone.cluster.failures import error_of
@@ -53,8 +53,6 @@ RECHECK_SILENCE_S: Final = 2 * PAGE_TIMEOUT_S_MAX
 NEEDS_UPGRADE: Final = "can be refilled only after all its processes are upgraded, and its feature level has risen"
 TABLE_FAILS: Final = "its table cannot be refilled: check its nodes, and restart its replicators"
 """A replicator that ran through the restore keeps its newer catalog, whose partitions may not exist."""
-
-T = TypeVar("T")
 
 
 @dataclass
@@ -151,7 +149,7 @@ class TableRefill:
             else:
                 self._items, pages_max = self._items + round_.items, pages_max * 2
 
-    async def _retrying(self, work: Callable[[], Awaitable[T]]) -> T:
+    async def _retrying[T](self, work: Callable[[], Awaitable[T]]) -> T:
         """Repeat work on this region's table until it succeeds, and show why it fails."""
         while True:
             try:

@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
-from typing import AnyStr
 
 
-def wrong_rows(wanted: Mapping[AnyStr, object], found: Mapping[AnyStr, object]) -> Iterator[tuple[AnyStr, str]]:
+def wrong_rows[Key: (str, bytes)](
+    wanted: Mapping[Key, object], found: Mapping[Key, object]
+) -> Iterator[tuple[Key, str]]:
     """Yield each key at which `found` differs from `wanted`, with a phrase that completes "the index ..."."""
     for key in sorted(wanted.keys() | found.keys()):
         if wanted.get(key) != found.get(key):

@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from abc import ABC, abstractmethod
 from collections.abc import Hashable, Iterator, Sequence
-from typing import Final, Generic, Protocol, TypeVar
+from typing import Final, Protocol
 
 FOREVER: Final = float("inf")
 STEPS_MAX: Final = 400_000
@@ -27,11 +27,7 @@ class Timed(Protocol):
     returned: float
 
 
-O = TypeVar("O", bound=Timed)  # noqa: E741
-S = TypeVar("S", bound=Hashable)
-
-
-class OrderSearch(ABC, Generic[O, S]):
+class OrderSearch[O: Timed, S: Hashable](ABC):
     """A depth-first search from the state `initial`. Subclasses define the operations' effects in `moves`.
 
     A `mask` is the set of operations that are already ordered: bit i stands for `operations[i]`.

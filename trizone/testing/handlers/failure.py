@@ -40,7 +40,7 @@ def posted_error(body: bytes, handler: Handler, *, was_called: bool) -> HandlerE
         posted = json.loads(body)  # orjson refuses lone surrogates
         text = f"{posted.get('errorType') or 'Error'}: {posted.get('errorMessage') or ''}".removesuffix(": ")
         trace = "\n".join(str(each).rstrip() for each in posted.get("stackTrace") or ())
-    except (ValueError, AttributeError, TypeError, RecursionError):
+    except ValueError, AttributeError, TypeError, RecursionError:
         text = body.decode(errors="replace").strip() or "Error"
         trace = ""
     first, *details = f"{text}\n{trace}".encode(errors="backslashreplace").decode().splitlines()

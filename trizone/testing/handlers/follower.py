@@ -14,7 +14,7 @@ import asyncio
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 from functools import partial
-from typing import Any, Final, Protocol, TypeVar
+from typing import Any, Final, Protocol
 
 import msgspec
 
@@ -38,7 +38,6 @@ POLL_INTERVAL_S: Final = 1.0
 RESPONSE_TIMEOUT_S: Final = 5.0
 _MISSING: Final = "ResourceNotFoundException"
 _PAUSED: Final = "Delivery pauses: no checkpoint can be saved, as on full disks; see trizone status."
-T = TypeVar("T")
 
 
 @dataclass(frozen=True)
@@ -239,7 +238,7 @@ class Follower:
             self._report(f"The table {wanted.table} {gone}; waiting for a new one.")
         return ""
 
-    async def _reporting_errors(self, work: Callable[[], Awaitable[T]]) -> T | None:
+    async def _reporting_errors[T](self, work: Callable[[], Awaitable[T]]) -> T | None:
         """Return the result of `work`. If a request fails or times out, tell the user and return None."""
         try:
             return await work()
@@ -269,11 +268,11 @@ class Follower:
         return RemoteHost(send)
 
 
-async def _in_thread(request: Callable[..., T], *arguments: Any, **options: Any) -> T:
+async def _in_thread[T](request: Callable[..., T], *arguments: Any, **options: Any) -> T:
     return await in_daemon_thread(partial(request, *arguments, **options))
 
 
-async def _unless_missing(request: Awaitable[T]) -> T | None:
+async def _unless_missing[T](request: Awaitable[T]) -> T | None:
     with suppress_api_errors(_MISSING):
         return await request
     return None

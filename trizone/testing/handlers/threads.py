@@ -9,12 +9,9 @@ import asyncio
 import threading
 from collections.abc import Callable
 from concurrent.futures import Future
-from typing import TypeVar
-
-T = TypeVar("T")
 
 
-def in_daemon_thread(work: Callable[[], T]) -> asyncio.Future[T]:
+def in_daemon_thread[T](work: Callable[[], T]) -> asyncio.Future[T]:
     """Start `work` in a new thread, and return a future for its result. A cancellation leaves the thread running."""
     done: Future[T] = Future()
     done.set_running_or_notify_cancel()

@@ -12,7 +12,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager
 from functools import partial
 from itertools import count
-from typing import Final, TypeAlias, TypeVar
+from typing import Final, TypeAlias
 
 import msgspec
 
@@ -43,7 +43,6 @@ _ROUTES: Final = (RESET_PATH.encode(), CLOCK_PATH.encode())
 _GUARDED: Final = (*_ROUTES, FAULTS_PATH.encode())
 _TABLE_SETUP: Final = (b".CreateTable", b".UpdateTimeToLive")
 _Reconsider: TypeAlias = Callable[[Tenant, HttpRequest, HttpResponse], Awaitable[HttpResponse]]
-_Body = TypeVar("_Body")
 
 _log = logging.getLogger("trizone.single_process.front")  # its released name in JSON logs
 
@@ -207,7 +206,7 @@ class Front:
             tenant.abandon(request)
 
 
-def _body(request: HttpRequest, kind: type[_Body]) -> _Body:
+def _body[Body](request: HttpRequest, kind: type[Body]) -> Body:
     try:
         return msgspec.json.decode(request.body or b"{}", type=kind)
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:

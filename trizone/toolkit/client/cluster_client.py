@@ -14,7 +14,7 @@ from contextlib import asynccontextmanager, closing, contextmanager, suppress
 from dataclasses import replace
 from functools import cached_property, partial
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any
 
 from google.protobuf.message import DecodeError
 
@@ -62,7 +62,6 @@ if TYPE_CHECKING:
     from trizone.cluster.security.credentials import KnownKey
 
 KINDS: tuple[type[Settings], ...] = (RouterSettings, StorageNodeSettings, AutoAdminSettings, ReplicatorSettings)
-_Result = TypeVar("_Result")
 
 
 class ClusterClient:
@@ -208,7 +207,7 @@ class ClusterClient:
         address = reachable(settings.listen, settings.advertise) if isinstance(settings, RouterSettings) else ""
         return status_of(_scheme(settings) + address, survey)
 
-    def run(self, command: AdminCommand[_Result]) -> _Result:
+    def run[Result](self, command: AdminCommand[Result]) -> Result:
         """Run one of `trizone.cluster.clients.commands`, and return its result."""
         return self.router.run(command) if isinstance(self.target, Endpoint) else self.with_admin(command.run)
 
@@ -218,10 +217,10 @@ class ClusterClient:
             return self.with_admin(lambda admin: follow_job(admin.run, job_id, progress))
         return asyncio.run(follow_job(lambda command: asyncio.to_thread(self.router.run, command), job_id, progress))
 
-    def with_admin(self, work: Callable[[AdminConnection], Awaitable[_Result]]) -> _Result:
+    def with_admin[Result](self, work: Callable[[AdminConnection], Awaitable[Result]]) -> Result:
         """Run `work` with a connection to auto-admin on a new event loop, and return its result."""
 
-        async def connected() -> _Result:
+        async def connected() -> Result:
             async with self.admin() as admin:
                 return await work(admin)
 

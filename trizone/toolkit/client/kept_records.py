@@ -11,7 +11,7 @@ from collections.abc import Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from functools import partial
-from typing import Any, Final, Generic, TypeVar
+from typing import Any, Final
 
 import msgspec
 from msgspec.structs import replace
@@ -41,17 +41,15 @@ THREADS: Final = 8
 SEEN_MAX: Final = 64
 """The most routers that a query names as already seen, to bound its length."""
 UNKNOWN_ROUTERS: Final = "Auto-admin did not list the routers, so there may be others."
-_Record = TypeVar("_Record")
-_Answer = TypeVar("_Answer")
 
 
-class Collected(msgspec.Struct, Generic[_Record], frozen=True):
+class Collected[Record](msgspec.Struct, frozen=True):
     """The records of each router that has answered, by its name and address.
 
     `problems` has a sentence for each router that has not, and one if the list of routers is unknown.
     """
 
-    by_router: dict[str, list[_Record]]
+    by_router: dict[str, list[Record]]
     problems: list[str]
 
 
@@ -67,9 +65,9 @@ def audit_records(routers: Sequence[RouterClient]) -> Collected[AuditRecord]:
     return collect(routers, AUDIT_PATH, KeptPage[AuditRecord], KeptQuery())
 
 
-def collect(
-    routers: Sequence[RouterClient], path: str, kind: type[KeptPage[_Record]], query: KeptQuery
-) -> Collected[_Record]:
+def collect[Record](
+    routers: Sequence[RouterClient], path: str, kind: type[KeptPage[Record]], query: KeptQuery
+) -> Collected[Record]:
     """Read a page from each router of the cluster that `routers` lead to.
 
     Raises ClientError if none answers, or the credentials are refused.
@@ -78,19 +76,19 @@ def collect(
         return _RouterSearch(pool, path, kind, query).run(routers)
 
 
-class _RouterSearch(Generic[_Record]):
+class _RouterSearch[Record]:
     """The state of one `collect`."""
 
-    def __init__(self, pool: ThreadPoolExecutor, path: str, kind: type[KeptPage[_Record]], query: KeptQuery) -> None:
+    def __init__(self, pool: ThreadPoolExecutor, path: str, kind: type[KeptPage[Record]], query: KeptQuery) -> None:
         self._pool = pool
         self._path = path
         self._kind = kind
         self._query = query
-        self._pages: dict[RouterIdentity, list[_Record]] = {}
+        self._pages: dict[RouterIdentity, list[Record]] = {}
         self._errors: dict[str, ClientError] = {}  # by address
         self._entries: list[RouterClient] = []  # the given clients through which some router has answered
 
-    def run(self, routers: Sequence[RouterClient]) -> Collected[_Record]:
+    def run(self, routers: Sequence[RouterClient]) -> Collected[Record]:
         """Poll the given routers, then the missing ones at their own addresses, and then the shared addresses."""
         self._entries = self._poll(routers)
         if not self._entries:  # a frozen or older router may share its address with others
@@ -178,7 +176,7 @@ class _RouterSearch(Generic[_Record]):
         return problems
 
 
-def _answer_or_error(ask: Callable[[], _Answer]) -> _Answer | ClientError:
+def _answer_or_error[Answer](ask: Callable[[], Answer]) -> Answer | ClientError:
     try:
         return ask()
     except AccessError:

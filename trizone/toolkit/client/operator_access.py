@@ -13,7 +13,7 @@ import time
 from collections.abc import AsyncIterator, Iterator, Mapping, Sequence
 from contextlib import asynccontextmanager, contextmanager, suppress
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 import msgspec
 
@@ -31,7 +31,6 @@ from trizone.toolkit.terminal.text import command_line
 
 FOLDER = "certs"
 """Where `trizone up --tls` keeps certificates in the data directory."""
-_Kind = TypeVar("_Kind", bound=Settings)
 
 
 def certificate_settings(folder: Path, role: str) -> dict[str, str]:
@@ -84,7 +83,7 @@ def _login() -> str:
     """Return USER@HOST of this process."""
     try:
         user = getpass.getuser()
-    except (KeyError, OSError):  # a container may run as an id that has no name
+    except KeyError, OSError:  # a container may run as an id that has no name
         user = str(os.getuid())
     return f"{user}@{socket.gethostname()}"
 
@@ -114,9 +113,9 @@ def _ignore_late_grpc_events(loop: asyncio.AbstractEventLoop, context: dict[str,
         loop.default_exception_handler(context)
 
 
-def settings_in(
-    paths: Sequence[str], kinds: Sequence[type[_Kind]], variables: Mapping[str, str] | None = None
-) -> _Kind:
+def settings_in[Kind: Settings](
+    paths: Sequence[str], kinds: Sequence[type[Kind]], variables: Mapping[str, str] | None = None
+) -> Kind:
     """Read settings files, as the one of `kinds` that fits them best. Raises SetupError.
 
     `variables`, or the environment if they are None, also supply settings.

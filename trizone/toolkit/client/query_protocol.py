@@ -44,7 +44,7 @@ def _fields(name: str, value: Any) -> Iterator[tuple[str, str]]:
 def _parsed(content: bytes) -> dict[str, Any]:
     try:
         return dict(_value(ElementTree.fromstring(content)))
-    except (ElementTree.ParseError, TypeError, ValueError):
+    except ElementTree.ParseError, TypeError, ValueError:
         raise validation("The server does not answer as CloudFormation does") from None
 
 

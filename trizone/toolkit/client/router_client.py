@@ -7,7 +7,7 @@ import http.client
 import re
 import ssl
 from collections.abc import Mapping
-from typing import Any, Final, TypeVar, get_type_hints
+from typing import Any, Final, get_type_hints
 
 import msgspec
 
@@ -31,7 +31,6 @@ from trizone.toolkit.terminal.text import printable
 TIMEOUT_S: Final = 15.0
 COMMAND_TIMEOUT_S: Final = 120.0
 """A command may wait for an election, for a node to start or for a partition to split."""
-_Result = TypeVar("_Result")
 ADVICE = "Set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY to an admin's key and AWS_REGION to the cluster's region."
 
 
@@ -59,14 +58,14 @@ class RouterClient(DynamoClient):
                 "name the cluster with --endpoint."
             )
 
-    def run(self, command: AdminCommand[_Result]) -> _Result:
+    def run[Result](self, command: AdminCommand[Result]) -> Result:
         """Have the router run a command."""
         try:
             body = msgspec.json.encode(command)
         except UnicodeEncodeError:
             raise RefusedError("A name or key is not UTF-8.") from None
         # The router replies with the result of `command.run`, so its annotation says how to decode the reply.
-        kind: type[_Result] = get_type_hints(command.run)["return"]
+        kind: type[Result] = get_type_hints(command.run)["return"]
         return self.ask(kind, "PUT", COMMANDS_PATH + type(command).__name__, body, COMMAND_TIMEOUT_S)
 
     def faults(self, method: str, id_: int | None = None, timeout_s: float = COMMAND_TIMEOUT_S) -> list[FaultStatus]:
@@ -86,9 +85,9 @@ class RouterClient(DynamoClient):
         is_name = re.fullmatch(r"[A-Za-z0-9_.-]{3,255}", table)
         return self.ask(list[HotKeys], "GET", HOT_KEYS_PATH + table) if is_name else []
 
-    def ask(
-        self, kind: type[_Result], method: str, path: str, body: bytes = b"", timeout_s: float = TIMEOUT_S
-    ) -> _Result:
+    def ask[Result](
+        self, kind: type[Result], method: str, path: str, body: bytes = b"", timeout_s: float = TIMEOUT_S
+    ) -> Result:
         """Call an admin route, and decode its response as `kind`."""
         try:
             return msgspec.json.decode(self._request(method, path, body, timeout_s), type=kind)

@@ -101,7 +101,7 @@ def has_its_key(stored: StoredCertificate, key: Path) -> bool:
         private = load_pem_private_key(key.read_bytes(), password=None)
     except FileNotFoundError:
         return False
-    except (ValueError, TypeError):
+    except ValueError, TypeError:
         raise _damaged(key) from None
     return private.public_key() == stored.certificate.public_key()
 

@@ -108,7 +108,7 @@ def read_authority(folder: Path) -> tuple[Pair, str]:
         key = load_pem_private_key((folder / "ca-key.pem").read_bytes(), password=None)
     except OSError as error:
         raise CommandError(f"{folder} holds no authority ({error.strerror}: {error.filename}).") from None
-    except (ValueError, TypeError):
+    except ValueError, TypeError:
         raise CommandError(f"ca.pem and ca-key.pem in {folder} cannot be read as a certificate and its key.") from None
     subject = certificate.subject.get_attributes_for_oid(NameOID.COMMON_NAME)
     cluster_id = str(subject[0].value).removeprefix("Trizone ") if subject else ""

@@ -7,13 +7,11 @@ with sorted keys. Each command numbers its own formats.
 from __future__ import annotations
 
 import zlib
-from typing import Any, TypeVar
+from typing import Any
 
 import msgspec
 
 from trizone.cluster.runtime.text_files import decode_text
-
-_Checkpoint = TypeVar("_Checkpoint")
 
 
 def encode_progress(checkpoint: msgspec.Struct, version: int) -> dict[str, Any]:
@@ -22,7 +20,7 @@ def encode_progress(checkpoint: msgspec.Struct, version: int) -> dict[str, Any]:
     return {"format": version, "crc32": checksum(content), "checkpoint": content}
 
 
-def decode_progress(data: bytes, kind: type[_Checkpoint], version_max: int) -> _Checkpoint:
+def decode_progress[Checkpoint](data: bytes, kind: type[Checkpoint], version_max: int) -> Checkpoint:
     """Parse and verify the file's content. Raises ValueError with the end of a sentence about the file."""
     try:
         match msgspec.json.decode(decode_text(data)):
@@ -32,7 +30,7 @@ def decode_progress(data: bytes, kind: type[_Checkpoint], version_max: int) -> _
                 return msgspec.convert(content, kind)
             case _:
                 raise ValueError
-    except (ValueError, RecursionError, msgspec.MsgspecError):
+    except ValueError, RecursionError, msgspec.MsgspecError:
         problem = "is damaged, or is not a checkpoint"
     raise ValueError(problem)
 

@@ -17,7 +17,7 @@ import shlex
 import time
 from dataclasses import asdict, dataclass, field
 from pathlib import Path
-from typing import Annotated, Any, Literal, TypeAlias, TypeVar
+from typing import Annotated, Any, Literal, TypeAlias
 
 import msgspec
 from msgspec import Meta
@@ -34,7 +34,6 @@ OWN_NAMES = {"lock", "config", "logs", "archive"}
 LOCK_TIMEOUT_S = 3.0
 """How long to wait for the lock. After a launcher was killed, its children need a moment to exit."""
 
-T = TypeVar("T")
 Auth: TypeAlias = Literal["off", "warn", "enforce"]
 Ports = dict[str, dict[str, Annotated[int, Meta(ge=1, le=65_535)]]]
 """The content of ports.json: ports by process and purpose."""
@@ -222,15 +221,15 @@ class DataDirectory:
         """Remove the record of the run."""
         (self.path / "run.json").unlink(missing_ok=True)
 
-    def _read(self, path: Path, kind: type[T]) -> T | None:
+    def _read[T](self, path: Path, kind: type[T]) -> T | None:
         """Read a JSON file as `kind`, or return None if it is missing. Raises CommandError."""
         try:
             content = json.loads(path.read_text(encoding="utf-8"))
-        except (FileNotFoundError, NotADirectoryError):
+        except FileNotFoundError, NotADirectoryError:
             return None
         except OSError as error:
             raise CommandError(f"{path} cannot be read: {error.strerror}.") from None
-        except (ValueError, RecursionError):
+        except ValueError, RecursionError:
             raise CommandError(f"{path} cannot be read as JSON.") from None
         return _converted(content, kind, path)
 
@@ -264,7 +263,7 @@ def known_replicators(path: Path) -> dict[str, int]:
         content: Any = json.loads((path / REGIONS_FILE).read_text(encoding="utf-8"))
     except FileNotFoundError:
         return {}
-    except (OSError, ValueError, RecursionError):
+    except OSError, ValueError, RecursionError:
         raise CommandError(f"{path / REGIONS_FILE} cannot be read as JSON.") from None
     found = None
     if isinstance(content, dict) and content.get("format") == REGIONS_FORMAT:
@@ -274,7 +273,7 @@ def known_replicators(path: Path) -> dict[str, int]:
     return found
 
 
-def _converted(content: Any, kind: type[T], path: Path) -> T:
+def _converted[T](content: Any, kind: type[T], path: Path) -> T:
     try:
         return msgspec.convert(content, kind)
     except msgspec.ValidationError:
@@ -285,7 +284,7 @@ def _status(path: Path) -> os.stat_result | None:
     """Return a file's status, or None if there is no such file. Raises OSError for every other error."""
     try:
         return path.stat()
-    except (FileNotFoundError, NotADirectoryError):
+    except FileNotFoundError, NotADirectoryError:
         return None
 
 

@@ -129,7 +129,7 @@ def _addresses_serving(host: str) -> list[str]:
     """Return the addresses at which a server that is reached as `host` may listen."""
     try:
         address = socket.gethostbyname(host)
-    except (OSError, UnicodeError):
+    except OSError, UnicodeError:
         return []
     return [address, ALL_ADDRESSES] if ipaddress.ip_address(address).is_loopback else [address]
 

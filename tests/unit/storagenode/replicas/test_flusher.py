@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 import errno
 from collections.abc import Callable
-from typing import TypeVar
 
 from tests.support.builders.node import LoneNode
 from tests.support.simulated.disk import SimulatedDisk
@@ -17,7 +16,6 @@ from trizone.replication.messages import Entry
 from trizone.storagenode.log.node_log import NodeLog
 from trizone.storagenode.replicas.flusher import DISK_FULL_RETRY_INTERVAL_S, Flusher
 
-T = TypeVar("T")
 SEGMENT = 1 << 20
 
 
@@ -28,7 +26,7 @@ class HeldExecutor:
         self.started = asyncio.Event()
         self.let = asyncio.Semaphore(0)
 
-    async def run(self, function: Callable[[], T]) -> T:
+    async def run[T](self, function: Callable[[], T]) -> T:
         self.started.set()
         await self.let.acquire()
         self.started.clear()
@@ -41,7 +39,7 @@ class HeldExecutor:
 class AtOnce:
     """Runs blocking work where it is."""
 
-    async def run(self, function: Callable[[], T]) -> T:
+    async def run[T](self, function: Callable[[], T]) -> T:
         return function()
 
     def close(self) -> None:

@@ -76,7 +76,7 @@ class Wire(SilentTransport):
     async def call(self, address: str, method: str, message: bytes, timeout: float, to) -> bytes:  # noqa: ASYNC109
         """One request and its answer."""
         assert (address, to.node, method, timeout > 0) == (f"n{SOURCE_NODE}:1", SOURCE_NODE, METHOD, True)
-        async with asyncio.timeout(timeout):  # Python 3.11's `wait_for` can swallow a cancellation
+        async with asyncio.timeout(timeout):
             reply = Reply.FromString(await self.source.source.serve(message))
         self.replies.append(reply)
         return self.fault(len(self.replies), reply).SerializeToString()

@@ -8,7 +8,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
-from typing import Any, Final, Generic, TypeVar
+from typing import Any, Final
 
 from nicegui import ui
 from nicegui.elements.mixins.value_element import ValueElement
@@ -16,21 +16,18 @@ from nicegui.elements.mixins.value_element import ValueElement
 from trizone.console.lab.inputs import NumberInput, number_text
 from trizone.console.pages.widgets import ProblemLine, text_field
 
-_Choice = TypeVar("_Choice")
-_Outcome = TypeVar("_Outcome")
-_Field = TypeVar("_Field", bound=ValueElement[Any])
 _WORKER: Final = ThreadPoolExecutor(1, "lab")
 """More threads would only take turns, and leave the event loop less of the interpreter."""
 
 
-class LiveResults(Generic[_Choice, _Outcome]):
+class LiveResults[Choice, Outcome]:
     """Computes in a thread, for one state of the form at a time. States that are outdated by then are skipped.
 
     It draws the line for errors, and marks the enclosing element while results are awaited or outdated.
     """
 
     def __init__(
-        self, read: Callable[[], _Choice], compute: Callable[[_Choice], _Outcome], show: Callable[[_Outcome], object]
+        self, read: Callable[[], Choice], compute: Callable[[Choice], Outcome], show: Callable[[Outcome], object]
     ) -> None:
         self._read, self._compute, self._show = read, compute, show
         self._part = ui.context.slot.parent
@@ -38,7 +35,7 @@ class LiveResults(Generic[_Choice, _Outcome]):
         self._turn = asyncio.Lock()
         self._changes = 0
 
-    def watch(self, field: _Field) -> _Field:
+    def watch[Field: ValueElement[Any]](self, field: Field) -> Field:
         """Refresh the results whenever `field` changes, and return it."""
         return field.on_value_change(self.refresh)
 

@@ -7,7 +7,7 @@ from collections.abc import Collection
 from datetime import date, time
 from decimal import Decimal
 from difflib import get_close_matches
-from typing import Any, Final, TypeVar, get_args
+from typing import Any, Final, get_args
 
 import msgspec
 
@@ -19,7 +19,6 @@ from trizone.formats.plain_json import ExactNumber, typed_value
 
 NULL: Final = {"$NULL": True}
 """How a design file writes null, which TOML lacks."""
-_Section = TypeVar("_Section", bound=msgspec.Struct)
 _BARE_KEY: Final = re.compile(r"[A-Za-z0-9_-]+")
 
 
@@ -37,7 +36,7 @@ def check_known(name: str, known: Collection[str], what: str, path: KeyPath) -> 
         raise DesignError(f"{dotted((name,))} is not {what}.{suggestion(likely)}", path)
 
 
-def section(raw: object, kind: type[_Section], path: KeyPath) -> _Section:
+def section[Section: msgspec.Struct](raw: object, kind: type[Section], path: KeyPath) -> Section:
     """Convert a TOML table to a struct of this kind. Raises DesignError."""
     if not isinstance(raw, dict):
         raise DesignError(f"{dotted(path)} must be a table, such as [{dotted(path)}].", path)
@@ -68,7 +67,7 @@ def value_of(raw: object, path: KeyPath) -> AttributeValue:
         return canonical_value(typed_value(_plain(raw), tags=True))
     except ApiError as error:
         raise DesignError(f"{dotted(path[-1:])} is not valid: {error.message[:300].rstrip('.')}.", path) from None
-    except (RecursionError, ValueError):
+    except RecursionError, ValueError:
         raise DesignError(f"{dotted(path[-1:])} is too long or nested too deeply.", path) from None
 
 

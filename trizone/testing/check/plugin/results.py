@@ -56,7 +56,7 @@ class WatchedReply(dict[str, Any]):
 
     def get(self, name: str, default: Any = None, /) -> Any:
         """Return a member as `dict.get` does, and note the access."""
-        return self[name] if name in self else default  # noqa: SIM401 (this is `get`)
+        return self[name] if name in self else default
 
     def pop(self, name: str, /, *default: Any) -> Any:
         """Remove a member as `dict.pop` does, and note the access."""
