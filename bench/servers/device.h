@@ -11,16 +11,16 @@
 #include <time.h>
 #include <unistd.h>
 
-#define SECOND INT64_C(1000000000)
+constexpr int64_t SECOND = 1'000'000'000;
 
-static void require(int holds, const char *what) {
+static void require(bool holds, const char *what) {
     if (!holds) {
         perror(what);
         exit(1);
     }
 }
 
-static int64_t now(void) {
+static int64_t now() {
     struct timespec time;
     clock_gettime(CLOCK_MONOTONIC, &time);
     return time.tv_sec * SECOND + time.tv_nsec;
@@ -31,10 +31,10 @@ static void wait_for_input(struct pollfd *files, int count, int64_t deadline) {
     int64_t left = deadline - now();
     if (left > 0) {
         struct timespec timeout = {.tv_sec = left / SECOND, .tv_nsec = left % SECOND};
-        ppoll(files, count, &timeout, NULL);
+        ppoll(files, count, &timeout, nullptr);
     }
 }
 
-static void end_with_parent(void) {
+static void end_with_parent() {
     prctl(PR_SET_PDEATHSIG, SIGKILL);
 }

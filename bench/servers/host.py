@@ -14,7 +14,7 @@ from pathlib import Path
 LIBC = ctypes.CDLL(None, use_errno=True)
 CLONE_NEWNS, CLONE_NEWNET = 0x20000, 0x40000000
 TOOLS = {
-    "cc": "a C compiler",
+    "cc": "a compiler of C23",
     "ip": "iproute2",
     "mkfs.ext4": "e2fsprogs",
     **dict.fromkeys(("blockdev", "losetup", "mount", "nsenter", "setpriv"), "util-linux"),
@@ -62,7 +62,7 @@ class IsolatedHost:
         run_tool("mount", "--make-rprivate", "/")
         run_tool("ip", "link", "set", "lo", "up")
         for source in Path(__file__).parent.glob("*.c"):
-            run_tool("cc", "-O2", source, "-o", folder / source.stem)
+            run_tool("cc", "-std=c23", "-Wall", "-Wextra", "-O2", source, "-o", folder / source.stem)
 
     @contextmanager
     def device(self, name: str, numbers: Sequence[float], files: Sequence[int]) -> Iterator[None]:

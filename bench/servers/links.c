@@ -8,11 +8,11 @@
 
 #include "device.h"
 
-#define SITES_MAX 3
-#define PACKET_BYTES_MAX 1500
-#define DESTINATIONS_LAST_BYTE 19 /* in the header of IPv4 */
-#define QUEUE_LENGTH 16384
-#define BACKLOG_MAX (SECOND / 20) /* a full link drops what would wait longer */
+constexpr int SITES_MAX = 3;
+constexpr int PACKET_BYTES_MAX = 1500;
+constexpr int DESTINATIONS_LAST_BYTE = 19; /* in the header of IPv4 */
+constexpr int QUEUE_LENGTH = 16384;
+constexpr int64_t BACKLOG_MAX = SECOND / 20; /* a full link drops what would wait longer */
 
 struct packet {
     int64_t due, size;

@@ -16,10 +16,10 @@
 #include <sys/stat.h>
 #include <sys/uio.h>
 
-#define BLOCK_BYTES 4096
-#define REQUEST_BYTES_MAX (256 * 1024) /* as on Amazon EBS, a larger request counts as several */
-#define QUEUE_LENGTH 4096
-#define BURST (SECOND / 10) /* how long unused allowance is kept */
+constexpr int BLOCK_BYTES = 4096;
+constexpr int REQUEST_BYTES_MAX = 256 * 1024; /* as on Amazon EBS, a larger request counts as several */
+constexpr int QUEUE_LENGTH = 4096;
+constexpr int64_t BURST = SECOND / 10; /* how long unused allowance is kept */
 
 /* Shared with volumes.py. There is no limit while `iops` is 0. */
 static volatile struct {
@@ -30,7 +30,7 @@ static volatile struct {
 static struct request {
     uint64_t id;
     int64_t due, offset, size;
-    int is_write;
+    bool is_write;
 } queue[QUEUE_LENGTH];
 static int64_t accepted, answered;
 
@@ -68,14 +68,14 @@ static int64_t completion_time(int64_t size) {
     return MAX(time, busy_until) + control->latency_ns;
 }
 
-static void enqueue(uint64_t id, int64_t offset, int64_t size, int is_write) {
+static void enqueue(uint64_t id, int64_t offset, int64_t size, bool is_write) {
     require(accepted - answered < QUEUE_LENGTH, "volume: too many requests");
     require(offset % BLOCK_BYTES == 0 && size % BLOCK_BYTES == 0, "volume: unaligned request");
     queue[accepted++ % QUEUE_LENGTH] = (struct request){id, completion_time(size), offset, size, is_write};
 }
 
 static void accept_read(uint64_t id, struct fuse_read_in *in) {
-    enqueue(id, in->offset, in->size, 0);
+    enqueue(id, in->offset, in->size, false);
     /* If the real disk must be read, that happens while the request waits. */
     posix_fadvise(is_changed[in->offset / BLOCK_BYTES] ? changes : image, in->offset, in->size, POSIX_FADV_WILLNEED);
     control->reads++;
@@ -83,7 +83,7 @@ static void accept_read(uint64_t id, struct fuse_read_in *in) {
 }
 
 static void accept_write(uint64_t id, struct fuse_write_in *in) {
-    enqueue(id, in->offset, in->size, 1);
+    enqueue(id, in->offset, in->size, true);
     require(pwrite(changes, in + 1, in->size, in->offset) == in->size, "volume: write");
     memset(is_changed + in->offset / BLOCK_BYTES, 1, in->size / BLOCK_BYTES);
     control->writes++;
@@ -91,7 +91,7 @@ static void accept_write(uint64_t id, struct fuse_write_in *in) {
 }
 
 /* Answer the requests that are due, and return when to do so again. */
-static int64_t answer_due(void) {
+static int64_t answer_due() {
     static char data[REQUEST_BYTES_MAX];
     for (; answered < accepted; answered++) {
         struct request *request = &queue[answered % QUEUE_LENGTH];
@@ -132,7 +132,7 @@ static void handle(struct fuse_in_header *header) {
         break;
     }
     case FUSE_OPEN: {
-        struct fuse_open_out out = {0};
+        struct fuse_open_out out = {};
         reply(header->unique, 0, &out, sizeof out);
         break;
     }
@@ -146,7 +146,7 @@ static void handle(struct fuse_in_header *header) {
     case FUSE_INTERRUPT:
         break; /* these take no reply */
     default:
-        reply(header->unique, ENOSYS, NULL, 0);
+        reply(header->unique, ENOSYS, nullptr, 0);
     }
 }
 
@@ -154,7 +154,7 @@ int main(int count, char **arguments) {
     require(count == 5, "usage: volume FUSE CONTROL IMAGE CHANGES");
     end_with_parent();
     fuse = atoi(arguments[1]);
-    control = mmap(NULL, sizeof *control, PROT_READ | PROT_WRITE, MAP_SHARED, atoi(arguments[2]), 0);
+    control = mmap(nullptr, sizeof *control, PROT_READ | PROT_WRITE, MAP_SHARED, atoi(arguments[2]), 0);
     image = atoi(arguments[3]);
     changes = atoi(arguments[4]);
     volume_bytes = lseek(image, 0, SEEK_END);

@@ -16,5 +16,7 @@ SOURCE = Path(__file__).parents[2] / "trizone" / "dynamo" / "_item_scan.c"
     reason="needs a C compiler and Python.h (Debian: gcc, python3-dev)",
 )
 def test_the_extension_compiles_without_warnings():
-    built = subprocess.run(["cc", "-fsyntax-only", "-Wall", f"-I{HEADERS}", SOURCE], capture_output=True, text=True)
+    # c2x is the name for C23 that Debian 12's gcc and Apple's clang 16 also know.
+    command = ["cc", "-fsyntax-only", "-std=c2x", "-Wall", "-Wextra", f"-I{HEADERS}", SOURCE]
+    built = subprocess.run(command, capture_output=True, text=True)
     assert (built.returncode, built.stderr) == (0, "")

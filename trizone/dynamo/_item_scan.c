@@ -3,7 +3,7 @@
  * It never rejects or rewrites a value. Python handles whatever is not recognized here, and words every error.
  * No Python code runs during a walk, so borrowed references stay valid.
  */
-#define Py_LIMITED_API 0x030B0000
+#define Py_LIMITED_API 0x030E0000
 #include <Python.h>
 #include <string.h>
 

@@ -19,39 +19,39 @@
 #include <time.h>
 #include <unistd.h>
 
-#define CONTROL_BYTES 4096
-#define STEP_NANOSECONDS 50000000L
+constexpr size_t CONTROL_BYTES = 4096;
+constexpr long STEP_NANOSECONDS = 50'000'000;
 
-static int path_of(int fd, char *path, size_t size)
+static bool path_of(int fd, char *path, size_t size)
 {
     char link[64];
     snprintf(link, sizeof link, "/proc/self/fd/%d", fd);
     ssize_t length = readlink(link, path, size - 1);
     if (length < 0)
-        return 0;
+        return false;
     path[length] = 0;
-    return 1;
+    return true;
 }
 
-/* The line for this call on this path: its action and seconds; 0 if there is none. */
-static int fault_for(const char *call, const char *path, char *action, double *seconds)
+/* The line for this call on this path: its action and seconds; false if there is none. */
+static bool fault_for(const char *call, const char *path, char *action, double *seconds)
 {
     const char *name = getenv("FAILING_DISK");
     char control[CONTROL_BYTES], what[32], text[512];
     int fd = name ? open(name, O_RDONLY | O_CLOEXEC) : -1;
     if (fd < 0)
-        return 0;
+        return false;
     /* Not through our own pread. */
     ssize_t length = syscall(SYS_read, fd, control, sizeof control - 1);
     close(fd);
     if (length <= 0)
-        return 0;
+        return false;
     control[length] = 0;
     char *rest;
-    for (char *line = strtok_r(control, "\n", &rest); line; line = strtok_r(NULL, "\n", &rest))
+    for (char *line = strtok_r(control, "\n", &rest); line; line = strtok_r(nullptr, "\n", &rest))
         if (sscanf(line, "%31s %31s %lf %511s", what, action, seconds, text) == 4 && !strcmp(what, call) && strstr(path, text))
-            return 1;
-    return 0;
+            return true;
+    return false;
 }
 
 /* 0, or the error that the call is to fail with, once any stall is over. */
@@ -69,7 +69,7 @@ static int fate(const char *call, int fd)
             if (error || waited >= seconds)
                 break;
             struct timespec step = {0, STEP_NANOSECONDS};
-            nanosleep(&step, NULL);
+            nanosleep(&step, nullptr);
             waited += STEP_NANOSECONDS / 1e9;
         }
     }
@@ -77,7 +77,7 @@ static int fate(const char *call, int fd)
     return error;
 }
 
-#define REAL(name) ((__typeof__(&name))dlsym(RTLD_NEXT, #name))
+#define REAL(name) ((typeof(&name))dlsym(RTLD_NEXT, #name))
 #define FAIL_IF(call, fd) do { int error = fate(call, fd); if (error) { errno = error; return -1; } } while (0)
 
 int fdatasync(int fd) { FAIL_IF("fdatasync", fd); return REAL(fdatasync)(fd); }

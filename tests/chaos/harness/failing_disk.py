@@ -23,7 +23,8 @@ class FailingDisk:
         """Make the library. Skips the test where there is no compiler."""
         if shutil.which("gcc") is None:
             pytest.skip("gcc is not installed (Debian: gcc)")
-        command = ["gcc", "-shared", "-fPIC", "-O1", "-Wall", "-Werror", "-o", str(self._library), str(SOURCE), "-ldl"]
+        options = ["-std=c23", "-Wall", "-Wextra", "-Werror", "-O1", "-shared", "-fPIC"]
+        command = ["gcc", *options, "-o", str(self._library), str(SOURCE), "-ldl"]
         subprocess.run(command, check=True)
 
     def environment(self) -> dict[str, str]:
