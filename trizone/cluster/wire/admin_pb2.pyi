@@ -56,7 +56,7 @@ class TableRequest(_message.Message):
     tombstones: _containers.RepeatedScalarFieldContainer[int]
     record: _common_pb2.KindRecord
     inherits_key: bool
-    def __init__(self, cluster_id: _Optional[str] = ..., name: _Optional[str] = ..., definition: _Optional[bytes] = ..., schema_version: _Optional[int] = ..., table_version: _Optional[int] = ..., tombstones: _Optional[_Iterable[int]] = ..., record: _Optional[_Union[_common_pb2.KindRecord, _Mapping]] = ..., inherits_key: bool = ...) -> None: ...
+    def __init__(self, cluster_id: _Optional[str] = ..., name: _Optional[str] = ..., definition: _Optional[bytes] = ..., schema_version: _Optional[int] = ..., table_version: _Optional[int] = ..., tombstones: _Optional[_Iterable[int]] = ..., record: _Optional[_Union[_common_pb2.KindRecord, _Mapping]] = ..., inherits_key: _Optional[bool] = ...) -> None: ...
 
 class TableReply(_message.Message):
     __slots__ = ("table", "epoch", "version", "error_type", "error_message", "not_leader", "leader", "in_doubt")
@@ -76,7 +76,7 @@ class TableReply(_message.Message):
     not_leader: bool
     leader: str
     in_doubt: bool
-    def __init__(self, table: _Optional[_Union[_common_pb2.TableRecord, _Mapping]] = ..., epoch: _Optional[int] = ..., version: _Optional[int] = ..., error_type: _Optional[str] = ..., error_message: _Optional[str] = ..., not_leader: bool = ..., leader: _Optional[str] = ..., in_doubt: bool = ...) -> None: ...
+    def __init__(self, table: _Optional[_Union[_common_pb2.TableRecord, _Mapping]] = ..., epoch: _Optional[int] = ..., version: _Optional[int] = ..., error_type: _Optional[str] = ..., error_message: _Optional[str] = ..., not_leader: _Optional[bool] = ..., leader: _Optional[str] = ..., in_doubt: _Optional[bool] = ...) -> None: ...
 
 class UserRequest(_message.Message):
     __slots__ = ("cluster_id", "name", "definition", "user_version")
@@ -104,7 +104,7 @@ class UserReply(_message.Message):
     not_leader: bool
     leader: str
     in_doubt: bool
-    def __init__(self, user: _Optional[_Union[_common_pb2.UserRecord, _Mapping]] = ..., error_type: _Optional[str] = ..., error_message: _Optional[str] = ..., not_leader: bool = ..., leader: _Optional[str] = ..., in_doubt: bool = ...) -> None: ...
+    def __init__(self, user: _Optional[_Union[_common_pb2.UserRecord, _Mapping]] = ..., error_type: _Optional[str] = ..., error_message: _Optional[str] = ..., not_leader: _Optional[bool] = ..., leader: _Optional[str] = ..., in_doubt: _Optional[bool] = ...) -> None: ...
 
 class RecordRequest(_message.Message):
     __slots__ = ("cluster_id", "record", "write")
@@ -114,7 +114,7 @@ class RecordRequest(_message.Message):
     cluster_id: str
     record: _common_pb2.KindRecord
     write: bool
-    def __init__(self, cluster_id: _Optional[str] = ..., record: _Optional[_Union[_common_pb2.KindRecord, _Mapping]] = ..., write: bool = ...) -> None: ...
+    def __init__(self, cluster_id: _Optional[str] = ..., record: _Optional[_Union[_common_pb2.KindRecord, _Mapping]] = ..., write: _Optional[bool] = ...) -> None: ...
 
 class RecordReply(_message.Message):
     __slots__ = ("record", "epoch", "version", "error_type", "error_message", "not_leader", "leader", "in_doubt")
@@ -134,7 +134,7 @@ class RecordReply(_message.Message):
     not_leader: bool
     leader: str
     in_doubt: bool
-    def __init__(self, record: _Optional[_Union[_common_pb2.KindRecord, _Mapping]] = ..., epoch: _Optional[int] = ..., version: _Optional[int] = ..., error_type: _Optional[str] = ..., error_message: _Optional[str] = ..., not_leader: bool = ..., leader: _Optional[str] = ..., in_doubt: bool = ...) -> None: ...
+    def __init__(self, record: _Optional[_Union[_common_pb2.KindRecord, _Mapping]] = ..., epoch: _Optional[int] = ..., version: _Optional[int] = ..., error_type: _Optional[str] = ..., error_message: _Optional[str] = ..., not_leader: _Optional[bool] = ..., leader: _Optional[str] = ..., in_doubt: _Optional[bool] = ...) -> None: ...
 
 class SplitRequest(_message.Message):
     __slots__ = ("cluster_id", "job", "table", "partition", "cut")
@@ -186,7 +186,7 @@ class NodeReply(_message.Message):
     not_leader: bool
     leader: str
     in_doubt: bool
-    def __init__(self, nodes: _Optional[_Iterable[_Union[NodeState, _Mapping]]] = ..., note: _Optional[str] = ..., error_message: _Optional[str] = ..., not_leader: bool = ..., leader: _Optional[str] = ..., in_doubt: bool = ...) -> None: ...
+    def __init__(self, nodes: _Optional[_Iterable[_Union[NodeState, _Mapping]]] = ..., note: _Optional[str] = ..., error_message: _Optional[str] = ..., not_leader: _Optional[bool] = ..., leader: _Optional[str] = ..., in_doubt: _Optional[bool] = ...) -> None: ...
 
 class NodeState(_message.Message):
     __slots__ = ("node", "state", "silent_seconds", "replicas", "leaving", "leaders", "disk_free")
@@ -232,7 +232,7 @@ class RecoveryRequest(_message.Message):
     member: str
     lost: _containers.RepeatedScalarFieldContainer[int]
     takes_over: bool
-    def __init__(self, cluster_id: _Optional[str] = ..., step: _Optional[_Union[RecoveryRequest.Step, str]] = ..., nodes: _Optional[_Iterable[str]] = ..., zones: _Optional[_Iterable[str]] = ..., seeds: _Optional[_Iterable[str]] = ..., member: _Optional[str] = ..., lost: _Optional[_Iterable[int]] = ..., takes_over: bool = ...) -> None: ...
+    def __init__(self, cluster_id: _Optional[str] = ..., step: _Optional[_Union[RecoveryRequest.Step, str]] = ..., nodes: _Optional[_Iterable[str]] = ..., zones: _Optional[_Iterable[str]] = ..., seeds: _Optional[_Iterable[str]] = ..., member: _Optional[str] = ..., lost: _Optional[_Iterable[int]] = ..., takes_over: _Optional[bool] = ...) -> None: ...
 
 class RecoveryReply(_message.Message):
     __slots__ = ("report", "error_message", "patience_s")
@@ -338,7 +338,7 @@ class MemberRuns(_message.Message):
     own: int
     others: _containers.RepeatedScalarFieldContainer[int]
     leads: bool
-    def __init__(self, own: _Optional[int] = ..., others: _Optional[_Iterable[int]] = ..., leads: bool = ...) -> None: ...
+    def __init__(self, own: _Optional[int] = ..., others: _Optional[_Iterable[int]] = ..., leads: _Optional[bool] = ...) -> None: ...
 
 class ClusterEvent(_message.Message):
     __slots__ = ("time", "text")
@@ -420,7 +420,7 @@ class ArchiveRequest(_message.Message):
     process: str
     asks_activity: bool
     watched: _containers.RepeatedScalarFieldContainer[int]
-    def __init__(self, cluster_id: _Optional[str] = ..., table: _Optional[int] = ..., probe: _Optional[str] = ..., process: _Optional[str] = ..., asks_activity: bool = ..., watched: _Optional[_Iterable[int]] = ...) -> None: ...
+    def __init__(self, cluster_id: _Optional[str] = ..., table: _Optional[int] = ..., probe: _Optional[str] = ..., process: _Optional[str] = ..., asks_activity: _Optional[bool] = ..., watched: _Optional[_Iterable[int]] = ...) -> None: ...
 
 class BackupActivity(_message.Message):
     __slots__ = ("idle_s", "problems", "has_claim", "turn_wait_s", "fractions")
@@ -455,7 +455,7 @@ class BackupActivity(_message.Message):
     has_claim: bool
     turn_wait_s: float
     fractions: _containers.ScalarMap[str, float]
-    def __init__(self, idle_s: _Optional[_Mapping[int, float]] = ..., problems: _Optional[_Mapping[int, str]] = ..., has_claim: bool = ..., turn_wait_s: _Optional[float] = ..., fractions: _Optional[_Mapping[str, float]] = ...) -> None: ...
+    def __init__(self, idle_s: _Optional[_Mapping[int, float]] = ..., problems: _Optional[_Mapping[int, str]] = ..., has_claim: _Optional[bool] = ..., turn_wait_s: _Optional[float] = ..., fractions: _Optional[_Mapping[str, float]] = ...) -> None: ...
 
 class ArchiveReply(_message.Message):
     __slots__ = ("root", "earliest_ms", "latest_ms", "error_type", "error_message", "not_leader", "leader", "in_doubt", "problem", "timeline", "agreed_time", "activity")
@@ -483,7 +483,7 @@ class ArchiveReply(_message.Message):
     timeline: bytes
     agreed_time: float
     activity: BackupActivity
-    def __init__(self, root: _Optional[str] = ..., earliest_ms: _Optional[int] = ..., latest_ms: _Optional[int] = ..., error_type: _Optional[str] = ..., error_message: _Optional[str] = ..., not_leader: bool = ..., leader: _Optional[str] = ..., in_doubt: bool = ..., problem: _Optional[str] = ..., timeline: _Optional[bytes] = ..., agreed_time: _Optional[float] = ..., activity: _Optional[_Union[BackupActivity, _Mapping]] = ...) -> None: ...
+    def __init__(self, root: _Optional[str] = ..., earliest_ms: _Optional[int] = ..., latest_ms: _Optional[int] = ..., error_type: _Optional[str] = ..., error_message: _Optional[str] = ..., not_leader: _Optional[bool] = ..., leader: _Optional[str] = ..., in_doubt: _Optional[bool] = ..., problem: _Optional[str] = ..., timeline: _Optional[bytes] = ..., agreed_time: _Optional[float] = ..., activity: _Optional[_Union[BackupActivity, _Mapping]] = ...) -> None: ...
 
 class RowsRequest(_message.Message):
     __slots__ = ("cluster_id", "key", "request")
@@ -509,7 +509,7 @@ class RowsReply(_message.Message):
     not_leader: bool
     leader: str
     in_doubt: bool
-    def __init__(self, reply: _Optional[bytes] = ..., error_type: _Optional[str] = ..., error_message: _Optional[str] = ..., not_leader: bool = ..., leader: _Optional[str] = ..., in_doubt: bool = ...) -> None: ...
+    def __init__(self, reply: _Optional[bytes] = ..., error_type: _Optional[str] = ..., error_message: _Optional[str] = ..., not_leader: _Optional[bool] = ..., leader: _Optional[str] = ..., in_doubt: _Optional[bool] = ...) -> None: ...
 
 class PartitionLoad(_message.Message):
     __slots__ = ("partition", "read", "write", "unsplittable")
@@ -547,4 +547,4 @@ class MemberRecord(_message.Message):
     supported_level: int
     level_limit: int
     levels_behind: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, replica: _Optional[int] = ..., role: _Optional[str] = ..., epoch: _Optional[int] = ..., leader: _Optional[int] = ..., voters: _Optional[_Iterable[int]] = ..., position: _Optional[int] = ..., applied: _Optional[int] = ..., serving: bool = ..., supported_level: _Optional[int] = ..., level_limit: _Optional[int] = ..., levels_behind: _Optional[_Iterable[str]] = ...) -> None: ...
+    def __init__(self, replica: _Optional[int] = ..., role: _Optional[str] = ..., epoch: _Optional[int] = ..., leader: _Optional[int] = ..., voters: _Optional[_Iterable[int]] = ..., position: _Optional[int] = ..., applied: _Optional[int] = ..., serving: _Optional[bool] = ..., supported_level: _Optional[int] = ..., level_limit: _Optional[int] = ..., levels_behind: _Optional[_Iterable[str]] = ...) -> None: ...

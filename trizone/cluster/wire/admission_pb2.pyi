@@ -76,7 +76,7 @@ class UsageReply(_message.Message):
     budgets: _containers.RepeatedCompositeFieldContainer[Budget]
     not_leader: bool
     leader: str
-    def __init__(self, budgets: _Optional[_Iterable[_Union[Budget, _Mapping]]] = ..., not_leader: bool = ..., leader: _Optional[str] = ...) -> None: ...
+    def __init__(self, budgets: _Optional[_Iterable[_Union[Budget, _Mapping]]] = ..., not_leader: _Optional[bool] = ..., leader: _Optional[str] = ...) -> None: ...
 
 class Budget(_message.Message):
     __slots__ = ("balance", "share")
@@ -114,7 +114,7 @@ class HotKeysReply(_message.Message):
     leader: str
     consumed: _containers.RepeatedCompositeFieldContainer[UnitRates]
     refused: _containers.RepeatedCompositeFieldContainer[UnitRates]
-    def __init__(self, collections: _Optional[_Union[Samples, _Mapping]] = ..., items: _Optional[_Union[Samples, _Mapping]] = ..., throttled_collections: _Optional[_Union[Samples, _Mapping]] = ..., throttled_items: _Optional[_Union[Samples, _Mapping]] = ..., traffic: _Optional[float] = ..., not_leader: bool = ..., leader: _Optional[str] = ..., consumed: _Optional[_Iterable[_Union[UnitRates, _Mapping]]] = ..., refused: _Optional[_Iterable[_Union[UnitRates, _Mapping]]] = ...) -> None: ...
+    def __init__(self, collections: _Optional[_Union[Samples, _Mapping]] = ..., items: _Optional[_Union[Samples, _Mapping]] = ..., throttled_collections: _Optional[_Union[Samples, _Mapping]] = ..., throttled_items: _Optional[_Union[Samples, _Mapping]] = ..., traffic: _Optional[float] = ..., not_leader: _Optional[bool] = ..., leader: _Optional[str] = ..., consumed: _Optional[_Iterable[_Union[UnitRates, _Mapping]]] = ..., refused: _Optional[_Iterable[_Union[UnitRates, _Mapping]]] = ...) -> None: ...
 
 class UnitRates(_message.Message):
     __slots__ = ("read", "write")

@@ -53,7 +53,7 @@ class Refusal(_message.Message):
     split: Split
     impaired: bool
     stale_at: int
-    def __init__(self, reason: _Optional[_Union[Refusal.Reason, str]] = ..., leader_node: _Optional[int] = ..., epoch: _Optional[int] = ..., schema_version: _Optional[int] = ..., detail: _Optional[str] = ..., split: _Optional[_Union[Split, _Mapping]] = ..., impaired: bool = ..., stale_at: _Optional[int] = ...) -> None: ...
+    def __init__(self, reason: _Optional[_Union[Refusal.Reason, str]] = ..., leader_node: _Optional[int] = ..., epoch: _Optional[int] = ..., schema_version: _Optional[int] = ..., detail: _Optional[str] = ..., split: _Optional[_Union[Split, _Mapping]] = ..., impaired: _Optional[bool] = ..., stale_at: _Optional[int] = ...) -> None: ...
 
 class Split(_message.Message):
     __slots__ = ("cut", "left", "right")
@@ -85,7 +85,7 @@ class NodeRecord(_message.Message):
     version: int
     draining: bool
     removed: bool
-    def __init__(self, node: _Optional[int] = ..., name: _Optional[str] = ..., region: _Optional[str] = ..., zone: _Optional[str] = ..., address: _Optional[str] = ..., metrics: _Optional[str] = ..., version: _Optional[int] = ..., draining: bool = ..., removed: bool = ...) -> None: ...
+    def __init__(self, node: _Optional[int] = ..., name: _Optional[str] = ..., region: _Optional[str] = ..., zone: _Optional[str] = ..., address: _Optional[str] = ..., metrics: _Optional[str] = ..., version: _Optional[int] = ..., draining: _Optional[bool] = ..., removed: _Optional[bool] = ...) -> None: ...
 
 class RouterRecord(_message.Message):
     __slots__ = ("name", "address", "metrics", "pid", "advertised", "is_isolated", "zone", "failing")
@@ -105,7 +105,7 @@ class RouterRecord(_message.Message):
     is_isolated: bool
     zone: str
     failing: _containers.RepeatedCompositeFieldContainer[FailingRequests]
-    def __init__(self, name: _Optional[str] = ..., address: _Optional[str] = ..., metrics: _Optional[str] = ..., pid: _Optional[int] = ..., advertised: _Optional[str] = ..., is_isolated: bool = ..., zone: _Optional[str] = ..., failing: _Optional[_Iterable[_Union[FailingRequests, _Mapping]]] = ...) -> None: ...
+    def __init__(self, name: _Optional[str] = ..., address: _Optional[str] = ..., metrics: _Optional[str] = ..., pid: _Optional[int] = ..., advertised: _Optional[str] = ..., is_isolated: _Optional[bool] = ..., zone: _Optional[str] = ..., failing: _Optional[_Iterable[_Union[FailingRequests, _Mapping]]] = ...) -> None: ...
 
 class FailingRequests(_message.Message):
     __slots__ = ("table", "failed", "requests", "seconds", "nodes")
@@ -140,7 +140,7 @@ class ExpiringCertificate(_message.Message):
     file: str
     expires: float
     has_expired: bool
-    def __init__(self, process: _Optional[str] = ..., use: _Optional[str] = ..., file: _Optional[str] = ..., expires: _Optional[float] = ..., has_expired: bool = ...) -> None: ...
+    def __init__(self, process: _Optional[str] = ..., use: _Optional[str] = ..., file: _Optional[str] = ..., expires: _Optional[float] = ..., has_expired: _Optional[bool] = ...) -> None: ...
 
 class TableRecord(_message.Message):
     __slots__ = ("table", "name", "schema_version", "definition", "version")
@@ -188,7 +188,7 @@ class ReplicaRecord(_message.Message):
     node: int
     zone: str
     log_only: bool
-    def __init__(self, replica: _Optional[int] = ..., node: _Optional[int] = ..., zone: _Optional[str] = ..., log_only: bool = ...) -> None: ...
+    def __init__(self, replica: _Optional[int] = ..., node: _Optional[int] = ..., zone: _Optional[str] = ..., log_only: _Optional[bool] = ...) -> None: ...
 
 class DropRecord(_message.Message):
     __slots__ = ("replica", "node", "membership_version")
@@ -310,4 +310,4 @@ class CatalogUpdate(_message.Message):
     records: _containers.RepeatedCompositeFieldContainer[KindRecord]
     removed_records: _containers.RepeatedScalarFieldContainer[str]
     leader_run: int
-    def __init__(self, cluster_id: _Optional[str] = ..., epoch: _Optional[int] = ..., from_version: _Optional[int] = ..., version: _Optional[int] = ..., tables: _Optional[_Iterable[_Union[TableRecord, _Mapping]]] = ..., removed_tables: _Optional[_Iterable[int]] = ..., partitions: _Optional[_Iterable[_Union[PartitionRecord, _Mapping]]] = ..., removed_partitions: _Optional[_Iterable[int]] = ..., nodes: _Optional[_Iterable[_Union[NodeRecord, _Mapping]]] = ..., removed_nodes: _Optional[_Iterable[int]] = ..., not_leader: bool = ..., leader: _Optional[str] = ..., users: _Optional[_Iterable[_Union[UserRecord, _Mapping]]] = ..., removed_users: _Optional[_Iterable[int]] = ..., feature_level: _Optional[int] = ..., required_level: _Optional[int] = ..., tombstones: _Optional[_Iterable[_Union[TableRecord, _Mapping]]] = ..., removed_tombstones: _Optional[_Iterable[int]] = ..., records: _Optional[_Iterable[_Union[KindRecord, _Mapping]]] = ..., removed_records: _Optional[_Iterable[str]] = ..., leader_run: _Optional[int] = ...) -> None: ...
+    def __init__(self, cluster_id: _Optional[str] = ..., epoch: _Optional[int] = ..., from_version: _Optional[int] = ..., version: _Optional[int] = ..., tables: _Optional[_Iterable[_Union[TableRecord, _Mapping]]] = ..., removed_tables: _Optional[_Iterable[int]] = ..., partitions: _Optional[_Iterable[_Union[PartitionRecord, _Mapping]]] = ..., removed_partitions: _Optional[_Iterable[int]] = ..., nodes: _Optional[_Iterable[_Union[NodeRecord, _Mapping]]] = ..., removed_nodes: _Optional[_Iterable[int]] = ..., not_leader: _Optional[bool] = ..., leader: _Optional[str] = ..., users: _Optional[_Iterable[_Union[UserRecord, _Mapping]]] = ..., removed_users: _Optional[_Iterable[int]] = ..., feature_level: _Optional[int] = ..., required_level: _Optional[int] = ..., tombstones: _Optional[_Iterable[_Union[TableRecord, _Mapping]]] = ..., removed_tombstones: _Optional[_Iterable[int]] = ..., records: _Optional[_Iterable[_Union[KindRecord, _Mapping]]] = ..., removed_records: _Optional[_Iterable[str]] = ..., leader_run: _Optional[int] = ...) -> None: ...

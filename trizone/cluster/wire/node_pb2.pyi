@@ -83,7 +83,7 @@ class Report(_message.Message):
     room: RoomReport
     needs_mincore: bool
     is_region_starting: bool
-    def __init__(self, cluster_id: _Optional[str] = ..., node: _Optional[_Union[_common_pb2.NodeRecord, _Mapping]] = ..., incarnation: _Optional[int] = ..., catalog_epoch: _Optional[int] = ..., catalog_version: _Optional[int] = ..., pid: _Optional[int] = ..., disk_free: _Optional[int] = ..., trash_bytes: _Optional[int] = ..., disk_size: _Optional[int] = ..., disk_reserve: _Optional[int] = ..., disk_id: _Optional[str] = ..., short_of_space: bool = ..., encrypted: bool = ..., has_key_service: bool = ..., replicas: _Optional[_Iterable[_Union[ReplicaReport, _Mapping]]] = ..., dropped_replicas: _Optional[_Iterable[int]] = ..., heard_nodes: _Optional[_Iterable[int]] = ..., unchanged: bool = ..., partial: bool = ..., gone: _Optional[_Iterable[int]] = ..., cpu_busy: _Optional[float] = ..., cpu_spare: _Optional[float] = ..., supported_level: _Optional[int] = ..., resumes: bool = ..., stamp: _Optional[bytes] = ..., clocks: _Optional[_Iterable[_Union[ClockState, _Mapping]]] = ..., impairment: _Optional[_Union[ImpairmentReport, _Mapping]] = ..., broken_links: _Optional[_Iterable[_Union[BrokenLink, _Mapping]]] = ..., history: _Optional[str] = ..., branch: _Optional[int] = ..., refusals: _Optional[_Iterable[str]] = ..., leader_run: _Optional[int] = ..., expiring_certificates: _Optional[_Iterable[_Union[_common_pb2.ExpiringCertificate, _Mapping]]] = ..., copies: _Optional[_Iterable[_Union[CopyReport, _Mapping]]] = ..., room: _Optional[_Union[RoomReport, _Mapping]] = ..., needs_mincore: bool = ..., is_region_starting: bool = ...) -> None: ...
+    def __init__(self, cluster_id: _Optional[str] = ..., node: _Optional[_Union[_common_pb2.NodeRecord, _Mapping]] = ..., incarnation: _Optional[int] = ..., catalog_epoch: _Optional[int] = ..., catalog_version: _Optional[int] = ..., pid: _Optional[int] = ..., disk_free: _Optional[int] = ..., trash_bytes: _Optional[int] = ..., disk_size: _Optional[int] = ..., disk_reserve: _Optional[int] = ..., disk_id: _Optional[str] = ..., short_of_space: _Optional[bool] = ..., encrypted: _Optional[bool] = ..., has_key_service: _Optional[bool] = ..., replicas: _Optional[_Iterable[_Union[ReplicaReport, _Mapping]]] = ..., dropped_replicas: _Optional[_Iterable[int]] = ..., heard_nodes: _Optional[_Iterable[int]] = ..., unchanged: _Optional[bool] = ..., partial: _Optional[bool] = ..., gone: _Optional[_Iterable[int]] = ..., cpu_busy: _Optional[float] = ..., cpu_spare: _Optional[float] = ..., supported_level: _Optional[int] = ..., resumes: _Optional[bool] = ..., stamp: _Optional[bytes] = ..., clocks: _Optional[_Iterable[_Union[ClockState, _Mapping]]] = ..., impairment: _Optional[_Union[ImpairmentReport, _Mapping]] = ..., broken_links: _Optional[_Iterable[_Union[BrokenLink, _Mapping]]] = ..., history: _Optional[str] = ..., branch: _Optional[int] = ..., refusals: _Optional[_Iterable[str]] = ..., leader_run: _Optional[int] = ..., expiring_certificates: _Optional[_Iterable[_Union[_common_pb2.ExpiringCertificate, _Mapping]]] = ..., copies: _Optional[_Iterable[_Union[CopyReport, _Mapping]]] = ..., room: _Optional[_Union[RoomReport, _Mapping]] = ..., needs_mincore: _Optional[bool] = ..., is_region_starting: _Optional[bool] = ...) -> None: ...
 
 class RoomReport(_message.Message):
     __slots__ = ("needed_bytes", "is_enforced", "blamed")
@@ -93,7 +93,7 @@ class RoomReport(_message.Message):
     needed_bytes: int
     is_enforced: bool
     blamed: _containers.RepeatedScalarFieldContainer[int]
-    def __init__(self, needed_bytes: _Optional[int] = ..., is_enforced: bool = ..., blamed: _Optional[_Iterable[int]] = ...) -> None: ...
+    def __init__(self, needed_bytes: _Optional[int] = ..., is_enforced: _Optional[bool] = ..., blamed: _Optional[_Iterable[int]] = ...) -> None: ...
 
 class CopyReport(_message.Message):
     __slots__ = ("partition", "received_bytes", "total_bytes", "bytes_per_second", "idle_s")
@@ -141,7 +141,7 @@ class BrokenLink(_message.Message):
     fault: str
     auto_admin: str
     target: str
-    def __init__(self, source: _Optional[str] = ..., node: _Optional[int] = ..., is_relayed: bool = ..., fault: _Optional[str] = ..., auto_admin: _Optional[str] = ..., target: _Optional[str] = ...) -> None: ...
+    def __init__(self, source: _Optional[str] = ..., node: _Optional[int] = ..., is_relayed: _Optional[bool] = ..., fault: _Optional[str] = ..., auto_admin: _Optional[str] = ..., target: _Optional[str] = ...) -> None: ...
 
 class ClockState(_message.Message):
     __slots__ = ("cluster_id", "process", "node", "calendar", "held_time", "offset_s", "is_agreed", "waiting_s", "age_s")
@@ -163,7 +163,7 @@ class ClockState(_message.Message):
     is_agreed: bool
     waiting_s: float
     age_s: float
-    def __init__(self, cluster_id: _Optional[str] = ..., process: _Optional[str] = ..., node: _Optional[int] = ..., calendar: _Optional[float] = ..., held_time: _Optional[float] = ..., offset_s: _Optional[float] = ..., is_agreed: bool = ..., waiting_s: _Optional[float] = ..., age_s: _Optional[float] = ...) -> None: ...
+    def __init__(self, cluster_id: _Optional[str] = ..., process: _Optional[str] = ..., node: _Optional[int] = ..., calendar: _Optional[float] = ..., held_time: _Optional[float] = ..., offset_s: _Optional[float] = ..., is_agreed: _Optional[bool] = ..., waiting_s: _Optional[float] = ..., age_s: _Optional[float] = ...) -> None: ...
 
 class RollCall(_message.Message):
     __slots__ = ("cluster_id", "node", "stamp", "name", "failure", "others", "is_waiting", "replaced")
@@ -183,7 +183,7 @@ class RollCall(_message.Message):
     others: _containers.RepeatedScalarFieldContainer[str]
     is_waiting: bool
     replaced: _containers.RepeatedScalarFieldContainer[int]
-    def __init__(self, cluster_id: _Optional[str] = ..., node: _Optional[int] = ..., stamp: _Optional[bytes] = ..., name: _Optional[str] = ..., failure: _Optional[str] = ..., others: _Optional[_Iterable[str]] = ..., is_waiting: bool = ..., replaced: _Optional[_Iterable[int]] = ...) -> None: ...
+    def __init__(self, cluster_id: _Optional[str] = ..., node: _Optional[int] = ..., stamp: _Optional[bytes] = ..., name: _Optional[str] = ..., failure: _Optional[str] = ..., others: _Optional[_Iterable[str]] = ..., is_waiting: _Optional[bool] = ..., replaced: _Optional[_Iterable[int]] = ...) -> None: ...
 
 class JobProgress(_message.Message):
     __slots__ = ("job", "done", "total", "finished", "checkpoint")
@@ -197,7 +197,7 @@ class JobProgress(_message.Message):
     total: int
     finished: bool
     checkpoint: bytes
-    def __init__(self, job: _Optional[str] = ..., done: _Optional[int] = ..., total: _Optional[int] = ..., finished: bool = ..., checkpoint: _Optional[bytes] = ...) -> None: ...
+    def __init__(self, job: _Optional[str] = ..., done: _Optional[int] = ..., total: _Optional[int] = ..., finished: _Optional[bool] = ..., checkpoint: _Optional[bytes] = ...) -> None: ...
 
 class SplitMember(_message.Message):
     __slots__ = ("node", "left", "right", "log_only")
@@ -209,7 +209,7 @@ class SplitMember(_message.Message):
     left: int
     right: int
     log_only: bool
-    def __init__(self, node: _Optional[int] = ..., left: _Optional[int] = ..., right: _Optional[int] = ..., log_only: bool = ...) -> None: ...
+    def __init__(self, node: _Optional[int] = ..., left: _Optional[int] = ..., right: _Optional[int] = ..., log_only: _Optional[bool] = ...) -> None: ...
 
 class SplitReport(_message.Message):
     __slots__ = ("split", "done", "total", "obstacle", "impossible", "sealed_at", "members", "retirable")
@@ -229,7 +229,7 @@ class SplitReport(_message.Message):
     sealed_at: int
     members: _containers.RepeatedCompositeFieldContainer[SplitMember]
     retirable: bool
-    def __init__(self, split: _Optional[_Union[_common_pb2.Split, _Mapping]] = ..., done: _Optional[int] = ..., total: _Optional[int] = ..., obstacle: _Optional[str] = ..., impossible: bool = ..., sealed_at: _Optional[int] = ..., members: _Optional[_Iterable[_Union[SplitMember, _Mapping]]] = ..., retirable: bool = ...) -> None: ...
+    def __init__(self, split: _Optional[_Union[_common_pb2.Split, _Mapping]] = ..., done: _Optional[int] = ..., total: _Optional[int] = ..., obstacle: _Optional[str] = ..., impossible: _Optional[bool] = ..., sealed_at: _Optional[int] = ..., members: _Optional[_Iterable[_Union[SplitMember, _Mapping]]] = ..., retirable: _Optional[bool] = ...) -> None: ...
 
 class ReplicaReport(_message.Message):
     __slots__ = ("partition", "replica", "role", "epoch", "leader_replica", "position", "applied", "items", "size", "serving", "filled_indexes", "jobs", "membership_version", "voters", "old_voters", "learners", "lacks_state", "log_only", "locked", "split", "trouble", "trouble_detail", "last_epoch", "pending_membership", "has_own_state", "prepared", "newer_keys", "errors")
@@ -289,7 +289,7 @@ class ReplicaReport(_message.Message):
     prepared: int
     newer_keys: bytes
     errors: _containers.RepeatedCompositeFieldContainer[ReplicaError]
-    def __init__(self, partition: _Optional[int] = ..., replica: _Optional[int] = ..., role: _Optional[str] = ..., epoch: _Optional[int] = ..., leader_replica: _Optional[int] = ..., position: _Optional[int] = ..., applied: _Optional[int] = ..., items: _Optional[int] = ..., size: _Optional[int] = ..., serving: bool = ..., filled_indexes: _Optional[_Iterable[int]] = ..., jobs: _Optional[_Iterable[_Union[JobProgress, _Mapping]]] = ..., membership_version: _Optional[int] = ..., voters: _Optional[_Iterable[int]] = ..., old_voters: _Optional[_Iterable[int]] = ..., learners: _Optional[_Iterable[int]] = ..., lacks_state: bool = ..., log_only: bool = ..., locked: bool = ..., split: _Optional[_Union[SplitReport, _Mapping]] = ..., trouble: _Optional[str] = ..., trouble_detail: _Optional[str] = ..., last_epoch: _Optional[int] = ..., pending_membership: _Optional[bytes] = ..., has_own_state: bool = ..., prepared: _Optional[int] = ..., newer_keys: _Optional[bytes] = ..., errors: _Optional[_Iterable[_Union[ReplicaError, _Mapping]]] = ...) -> None: ...
+    def __init__(self, partition: _Optional[int] = ..., replica: _Optional[int] = ..., role: _Optional[str] = ..., epoch: _Optional[int] = ..., leader_replica: _Optional[int] = ..., position: _Optional[int] = ..., applied: _Optional[int] = ..., items: _Optional[int] = ..., size: _Optional[int] = ..., serving: _Optional[bool] = ..., filled_indexes: _Optional[_Iterable[int]] = ..., jobs: _Optional[_Iterable[_Union[JobProgress, _Mapping]]] = ..., membership_version: _Optional[int] = ..., voters: _Optional[_Iterable[int]] = ..., old_voters: _Optional[_Iterable[int]] = ..., learners: _Optional[_Iterable[int]] = ..., lacks_state: _Optional[bool] = ..., log_only: _Optional[bool] = ..., locked: _Optional[bool] = ..., split: _Optional[_Union[SplitReport, _Mapping]] = ..., trouble: _Optional[str] = ..., trouble_detail: _Optional[str] = ..., last_epoch: _Optional[int] = ..., pending_membership: _Optional[bytes] = ..., has_own_state: _Optional[bool] = ..., prepared: _Optional[int] = ..., newer_keys: _Optional[bytes] = ..., errors: _Optional[_Iterable[_Union[ReplicaError, _Mapping]]] = ...) -> None: ...
 
 class ReplicaError(_message.Message):
     __slots__ = ("work", "position", "type", "halts")
@@ -301,7 +301,7 @@ class ReplicaError(_message.Message):
     position: int
     type: str
     halts: bool
-    def __init__(self, work: _Optional[str] = ..., position: _Optional[int] = ..., type: _Optional[str] = ..., halts: bool = ...) -> None: ...
+    def __init__(self, work: _Optional[str] = ..., position: _Optional[int] = ..., type: _Optional[str] = ..., halts: _Optional[bool] = ...) -> None: ...
 
 class CatalogRequest(_message.Message):
     __slots__ = ("cluster_id", "epoch", "version")
@@ -325,4 +325,4 @@ class VerifyReply(_message.Message):
     __slots__ = ("has_ended",)
     HAS_ENDED_FIELD_NUMBER: _ClassVar[int]
     has_ended: bool
-    def __init__(self, has_ended: bool = ...) -> None: ...
+    def __init__(self, has_ended: _Optional[bool] = ...) -> None: ...

@@ -32,7 +32,7 @@ class ExchangeRequest(_message.Message):
     hash: bytes
     left_out: bool
     known_hash: bytes
-    def __init__(self, region: _Optional[str] = ..., to_region: _Optional[str] = ..., tables: _Optional[_Iterable[_Union[TableState, _Mapping]]] = ..., hash: _Optional[bytes] = ..., left_out: bool = ..., known_hash: _Optional[bytes] = ...) -> None: ...
+    def __init__(self, region: _Optional[str] = ..., to_region: _Optional[str] = ..., tables: _Optional[_Iterable[_Union[TableState, _Mapping]]] = ..., hash: _Optional[bytes] = ..., left_out: _Optional[bool] = ..., known_hash: _Optional[bytes] = ...) -> None: ...
 
 class ExchangeReply(_message.Message):
     __slots__ = ("known", "tables", "error", "hash", "left_out", "not_known", "required_level")
@@ -50,7 +50,7 @@ class ExchangeReply(_message.Message):
     left_out: bool
     not_known: bool
     required_level: int
-    def __init__(self, known: bool = ..., tables: _Optional[_Iterable[_Union[TableState, _Mapping]]] = ..., error: _Optional[str] = ..., hash: _Optional[bytes] = ..., left_out: bool = ..., not_known: bool = ..., required_level: _Optional[int] = ...) -> None: ...
+    def __init__(self, known: _Optional[bool] = ..., tables: _Optional[_Iterable[_Union[TableState, _Mapping]]] = ..., error: _Optional[str] = ..., hash: _Optional[bytes] = ..., left_out: _Optional[bool] = ..., not_known: _Optional[bool] = ..., required_level: _Optional[int] = ...) -> None: ...
 
 class JoinRequest(_message.Message):
     __slots__ = ("region", "to_region", "definition")
@@ -70,7 +70,7 @@ class JoinReply(_message.Message):
     refused: bool
     error: str
     voter: int
-    def __init__(self, refused: bool = ..., error: _Optional[str] = ..., voter: _Optional[int] = ...) -> None: ...
+    def __init__(self, refused: _Optional[bool] = ..., error: _Optional[str] = ..., voter: _Optional[int] = ...) -> None: ...
 
 class TombstonesRequest(_message.Message):
     __slots__ = ("to_region", "definitions")
@@ -160,7 +160,7 @@ class AttestRequest(_message.Message):
     table: TableName
     attestations: _containers.RepeatedCompositeFieldContainer[_storage_pb2.Attestation]
     in_return: bool
-    def __init__(self, table: _Optional[_Union[TableName, _Mapping]] = ..., attestations: _Optional[_Iterable[_Union[_storage_pb2.Attestation, _Mapping]]] = ..., in_return: bool = ...) -> None: ...
+    def __init__(self, table: _Optional[_Union[TableName, _Mapping]] = ..., attestations: _Optional[_Iterable[_Union[_storage_pb2.Attestation, _Mapping]]] = ..., in_return: _Optional[bool] = ...) -> None: ...
 
 class AttestReply(_message.Message):
     __slots__ = ("attestations", "error")
@@ -180,7 +180,7 @@ class DigestRequest(_message.Message):
     ranges: _containers.RepeatedCompositeFieldContainer[Range]
     tombstones: bool
     items_max: _containers.RepeatedScalarFieldContainer[int]
-    def __init__(self, table: _Optional[_Union[TableName, _Mapping]] = ..., ranges: _Optional[_Iterable[_Union[Range, _Mapping]]] = ..., tombstones: bool = ..., items_max: _Optional[_Iterable[int]] = ...) -> None: ...
+    def __init__(self, table: _Optional[_Union[TableName, _Mapping]] = ..., ranges: _Optional[_Iterable[_Union[Range, _Mapping]]] = ..., tombstones: _Optional[bool] = ..., items_max: _Optional[_Iterable[int]] = ...) -> None: ...
 
 class Range(_message.Message):
     __slots__ = ("low", "high")
@@ -210,7 +210,7 @@ class RowsRequest(_message.Message):
     range: Range
     after: bytes
     tombstones: bool
-    def __init__(self, table: _Optional[_Union[TableName, _Mapping]] = ..., range: _Optional[_Union[Range, _Mapping]] = ..., after: _Optional[bytes] = ..., tombstones: bool = ...) -> None: ...
+    def __init__(self, table: _Optional[_Union[TableName, _Mapping]] = ..., range: _Optional[_Union[Range, _Mapping]] = ..., after: _Optional[bytes] = ..., tombstones: _Optional[bool] = ...) -> None: ...
 
 class RowsReply(_message.Message):
     __slots__ = ("rows", "after", "read_ms", "error")
@@ -338,7 +338,7 @@ class JournalStatus(_message.Message):
     conflicts: int
     standby: bool
     reason: str
-    def __init__(self, table: _Optional[str] = ..., state: _Optional[str] = ..., regions: _Optional[_Iterable[str]] = ..., witness: _Optional[str] = ..., leader: _Optional[str] = ..., epoch: _Optional[int] = ..., kept: _Optional[int] = ..., unapplied: _Optional[int] = ..., silent: _Optional[_Iterable[str]] = ..., trouble: _Optional[str] = ..., writes: _Optional[int] = ..., conflicts: _Optional[int] = ..., standby: bool = ..., reason: _Optional[str] = ...) -> None: ...
+    def __init__(self, table: _Optional[str] = ..., state: _Optional[str] = ..., regions: _Optional[_Iterable[str]] = ..., witness: _Optional[str] = ..., leader: _Optional[str] = ..., epoch: _Optional[int] = ..., kept: _Optional[int] = ..., unapplied: _Optional[int] = ..., silent: _Optional[_Iterable[str]] = ..., trouble: _Optional[str] = ..., writes: _Optional[int] = ..., conflicts: _Optional[int] = ..., standby: _Optional[bool] = ..., reason: _Optional[str] = ...) -> None: ...
 
 class LinkStatus(_message.Message):
     __slots__ = ("table", "region", "state", "pending", "lag_seconds", "sent", "conflicts", "parked", "last_error", "last_error_ms", "link", "explanation", "has_recovered")
@@ -368,7 +368,7 @@ class LinkStatus(_message.Message):
     link: str
     explanation: str
     has_recovered: bool
-    def __init__(self, table: _Optional[str] = ..., region: _Optional[str] = ..., state: _Optional[str] = ..., pending: _Optional[int] = ..., lag_seconds: _Optional[float] = ..., sent: _Optional[int] = ..., conflicts: _Optional[int] = ..., parked: bool = ..., last_error: _Optional[str] = ..., last_error_ms: _Optional[int] = ..., link: _Optional[str] = ..., explanation: _Optional[str] = ..., has_recovered: bool = ...) -> None: ...
+    def __init__(self, table: _Optional[str] = ..., region: _Optional[str] = ..., state: _Optional[str] = ..., pending: _Optional[int] = ..., lag_seconds: _Optional[float] = ..., sent: _Optional[int] = ..., conflicts: _Optional[int] = ..., parked: _Optional[bool] = ..., last_error: _Optional[str] = ..., last_error_ms: _Optional[int] = ..., link: _Optional[str] = ..., explanation: _Optional[str] = ..., has_recovered: _Optional[bool] = ...) -> None: ...
 
 class PeerStatus(_message.Message):
     __slots__ = ("region", "reachable", "last_error")
@@ -378,7 +378,7 @@ class PeerStatus(_message.Message):
     region: str
     reachable: bool
     last_error: str
-    def __init__(self, region: _Optional[str] = ..., reachable: bool = ..., last_error: _Optional[str] = ...) -> None: ...
+    def __init__(self, region: _Optional[str] = ..., reachable: _Optional[bool] = ..., last_error: _Optional[str] = ...) -> None: ...
 
 class CompareRequest(_message.Message):
     __slots__ = ("cluster_id", "table")
@@ -527,7 +527,7 @@ class JournalPage(_message.Message):
     scan: int
     verifying: bool
     has_passed: bool
-    def __init__(self, after: _Optional[bytes] = ..., rows: _Optional[_Iterable[_Union[_storage_pb2.RegionalRow, _Mapping]]] = ..., is_last: bool = ..., sources: _Optional[_Iterable[_Union[PageSource, _Mapping]]] = ..., scan: _Optional[int] = ..., verifying: bool = ..., has_passed: bool = ...) -> None: ...
+    def __init__(self, after: _Optional[bytes] = ..., rows: _Optional[_Iterable[_Union[_storage_pb2.RegionalRow, _Mapping]]] = ..., is_last: _Optional[bool] = ..., sources: _Optional[_Iterable[_Union[PageSource, _Mapping]]] = ..., scan: _Optional[int] = ..., verifying: _Optional[bool] = ..., has_passed: _Optional[bool] = ...) -> None: ...
 
 class JournalBeat(_message.Message):
     __slots__ = ("epoch", "commit", "durable", "applied_by_all", "sent", "lacks_room", "stopped")
@@ -545,7 +545,7 @@ class JournalBeat(_message.Message):
     sent: float
     lacks_room: bool
     stopped: str
-    def __init__(self, epoch: _Optional[int] = ..., commit: _Optional[int] = ..., durable: _Optional[int] = ..., applied_by_all: _Optional[int] = ..., sent: _Optional[float] = ..., lacks_room: bool = ..., stopped: _Optional[str] = ...) -> None: ...
+    def __init__(self, epoch: _Optional[int] = ..., commit: _Optional[int] = ..., durable: _Optional[int] = ..., applied_by_all: _Optional[int] = ..., sent: _Optional[float] = ..., lacks_room: _Optional[bool] = ..., stopped: _Optional[str] = ...) -> None: ...
 
 class JournalBeatReply(_message.Message):
     __slots__ = ("epoch", "sent", "follows", "applied", "is_full", "stopped")
@@ -561,7 +561,7 @@ class JournalBeatReply(_message.Message):
     applied: int
     is_full: bool
     stopped: str
-    def __init__(self, epoch: _Optional[int] = ..., sent: _Optional[float] = ..., follows: bool = ..., applied: _Optional[int] = ..., is_full: bool = ..., stopped: _Optional[str] = ...) -> None: ...
+    def __init__(self, epoch: _Optional[int] = ..., sent: _Optional[float] = ..., follows: _Optional[bool] = ..., applied: _Optional[int] = ..., is_full: _Optional[bool] = ..., stopped: _Optional[str] = ...) -> None: ...
 
 class JournalEntry(_message.Message):
     __slots__ = ("id", "region", "base", "rows", "lost", "expired", "ends")
@@ -579,7 +579,7 @@ class JournalEntry(_message.Message):
     lost: _containers.RepeatedScalarFieldContainer[int]
     expired: _containers.RepeatedScalarFieldContainer[int]
     ends: bool
-    def __init__(self, id: _Optional[int] = ..., region: _Optional[str] = ..., base: _Optional[int] = ..., rows: _Optional[_Iterable[_Union[_storage_pb2.RegionalRow, _Mapping]]] = ..., lost: _Optional[_Iterable[int]] = ..., expired: _Optional[_Iterable[int]] = ..., ends: bool = ...) -> None: ...
+    def __init__(self, id: _Optional[int] = ..., region: _Optional[str] = ..., base: _Optional[int] = ..., rows: _Optional[_Iterable[_Union[_storage_pb2.RegionalRow, _Mapping]]] = ..., lost: _Optional[_Iterable[int]] = ..., expired: _Optional[_Iterable[int]] = ..., ends: _Optional[bool] = ...) -> None: ...
 
 class StrongRequests(_message.Message):
     __slots__ = ("requests", "cancelled")
@@ -605,7 +605,7 @@ class StrongRequest(_message.Message):
     unmetered: bool
     brief: bool
     setback: int
-    def __init__(self, id: _Optional[int] = ..., journal: _Optional[int] = ..., deadline_ms: _Optional[int] = ..., write: _Optional[_Union[_storage_pb2.Action, _Mapping]] = ..., unmetered: bool = ..., brief: bool = ..., setback: _Optional[int] = ...) -> None: ...
+    def __init__(self, id: _Optional[int] = ..., journal: _Optional[int] = ..., deadline_ms: _Optional[int] = ..., write: _Optional[_Union[_storage_pb2.Action, _Mapping]] = ..., unmetered: _Optional[bool] = ..., brief: _Optional[bool] = ..., setback: _Optional[int] = ...) -> None: ...
 
 class StrongReplies(_message.Message):
     __slots__ = ("replies",)

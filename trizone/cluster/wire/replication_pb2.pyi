@@ -41,7 +41,7 @@ class PeerFrame(_message.Message):
     beat_reply: BeatReply
     roll_call: bool
     blamed: Blamed
-    def __init__(self, cluster_id: _Optional[str] = ..., from_node: _Optional[int] = ..., to_node: _Optional[int] = ..., from_incarnation: _Optional[int] = ..., to_incarnation: _Optional[int] = ..., short_of_space: bool = ..., vitals: _Optional[_Union[Vitals, _Mapping]] = ..., has_clients: bool = ..., stamp: _Optional[bytes] = ..., appends: _Optional[_Union[AppendBatch, _Mapping]] = ..., appended: _Optional[_Union[AppendBatchReply, _Mapping]] = ..., votes: _Optional[_Union[Votes, _Mapping]] = ..., beat: _Optional[_Union[Beat, _Mapping]] = ..., beat_reply: _Optional[_Union[BeatReply, _Mapping]] = ..., roll_call: bool = ..., blamed: _Optional[_Union[Blamed, _Mapping]] = ...) -> None: ...
+    def __init__(self, cluster_id: _Optional[str] = ..., from_node: _Optional[int] = ..., to_node: _Optional[int] = ..., from_incarnation: _Optional[int] = ..., to_incarnation: _Optional[int] = ..., short_of_space: _Optional[bool] = ..., vitals: _Optional[_Union[Vitals, _Mapping]] = ..., has_clients: _Optional[bool] = ..., stamp: _Optional[bytes] = ..., appends: _Optional[_Union[AppendBatch, _Mapping]] = ..., appended: _Optional[_Union[AppendBatchReply, _Mapping]] = ..., votes: _Optional[_Union[Votes, _Mapping]] = ..., beat: _Optional[_Union[Beat, _Mapping]] = ..., beat_reply: _Optional[_Union[BeatReply, _Mapping]] = ..., roll_call: _Optional[bool] = ..., blamed: _Optional[_Union[Blamed, _Mapping]] = ...) -> None: ...
 
 class Blamed(_message.Message):
     __slots__ = ("tables",)
@@ -67,7 +67,7 @@ class Vitals(_message.Message):
     impairment: str
     transfer_s: float
     unusable: _containers.RepeatedScalarFieldContainer[int]
-    def __init__(self, disk_s: _Optional[float] = ..., round_trip_s: _Optional[float] = ..., late_share: _Optional[float] = ..., asks: bool = ..., outlier_s: _Optional[float] = ..., impairment: _Optional[str] = ..., transfer_s: _Optional[float] = ..., unusable: _Optional[_Iterable[int]] = ...) -> None: ...
+    def __init__(self, disk_s: _Optional[float] = ..., round_trip_s: _Optional[float] = ..., late_share: _Optional[float] = ..., asks: _Optional[bool] = ..., outlier_s: _Optional[float] = ..., impairment: _Optional[str] = ..., transfer_s: _Optional[float] = ..., unusable: _Optional[_Iterable[int]] = ...) -> None: ...
 
 class AppendBatch(_message.Message):
     __slots__ = ("sequence", "appends")
@@ -105,7 +105,7 @@ class Append(_message.Message):
     held: int
     lacked: int
     lacked_by_live: int
-    def __init__(self, partition: _Optional[int] = ..., from_replica: _Optional[int] = ..., to_replica: _Optional[int] = ..., epoch: _Optional[int] = ..., previous_position: _Optional[int] = ..., previous_epoch: _Optional[int] = ..., commit: _Optional[int] = ..., entries: _Optional[bytes] = ..., lowest: bool = ..., membership: _Optional[bytes] = ..., held: _Optional[int] = ..., lacked: _Optional[int] = ..., lacked_by_live: _Optional[int] = ...) -> None: ...
+    def __init__(self, partition: _Optional[int] = ..., from_replica: _Optional[int] = ..., to_replica: _Optional[int] = ..., epoch: _Optional[int] = ..., previous_position: _Optional[int] = ..., previous_epoch: _Optional[int] = ..., commit: _Optional[int] = ..., entries: _Optional[bytes] = ..., lowest: _Optional[bool] = ..., membership: _Optional[bytes] = ..., held: _Optional[int] = ..., lacked: _Optional[int] = ..., lacked_by_live: _Optional[int] = ...) -> None: ...
 
 class SnapshotRequest(_message.Message):
     __slots__ = ("cluster_id", "from_node", "to_node", "partition", "position", "manifest", "chunk", "commit", "commit_epoch", "damaged", "epoch", "only_if_serving", "pieces", "file")
@@ -137,7 +137,7 @@ class SnapshotRequest(_message.Message):
     only_if_serving: bool
     pieces: int
     file: int
-    def __init__(self, cluster_id: _Optional[str] = ..., from_node: _Optional[int] = ..., to_node: _Optional[int] = ..., partition: _Optional[int] = ..., position: _Optional[int] = ..., manifest: _Optional[bytes] = ..., chunk: _Optional[int] = ..., commit: _Optional[int] = ..., commit_epoch: _Optional[int] = ..., damaged: bool = ..., epoch: _Optional[int] = ..., only_if_serving: bool = ..., pieces: _Optional[int] = ..., file: _Optional[int] = ...) -> None: ...
+    def __init__(self, cluster_id: _Optional[str] = ..., from_node: _Optional[int] = ..., to_node: _Optional[int] = ..., partition: _Optional[int] = ..., position: _Optional[int] = ..., manifest: _Optional[bytes] = ..., chunk: _Optional[int] = ..., commit: _Optional[int] = ..., commit_epoch: _Optional[int] = ..., damaged: _Optional[bool] = ..., epoch: _Optional[int] = ..., only_if_serving: _Optional[bool] = ..., pieces: _Optional[int] = ..., file: _Optional[int] = ...) -> None: ...
 
 class SnapshotReply(_message.Message):
     __slots__ = ("state", "manifest", "chunk", "data", "busy", "file", "pieces", "hurries")
@@ -167,7 +167,7 @@ class SnapshotReply(_message.Message):
     file: int
     pieces: _containers.RepeatedScalarFieldContainer[bytes]
     hurries: bool
-    def __init__(self, state: _Optional[_Union[SnapshotReply.State, str]] = ..., manifest: _Optional[bytes] = ..., chunk: _Optional[int] = ..., data: _Optional[bytes] = ..., busy: bool = ..., file: _Optional[int] = ..., pieces: _Optional[_Iterable[bytes]] = ..., hurries: bool = ...) -> None: ...
+    def __init__(self, state: _Optional[_Union[SnapshotReply.State, str]] = ..., manifest: _Optional[bytes] = ..., chunk: _Optional[int] = ..., data: _Optional[bytes] = ..., busy: _Optional[bool] = ..., file: _Optional[int] = ..., pieces: _Optional[_Iterable[bytes]] = ..., hurries: _Optional[bool] = ...) -> None: ...
 
 class SumsRequest(_message.Message):
     __slots__ = ("cluster_id", "from_node", "to_node", "replicas")
@@ -199,7 +199,7 @@ class ReplicaSums(_message.Message):
     positions: _containers.RepeatedScalarFieldContainer[int]
     sums: bytes
     differs: bool
-    def __init__(self, partition: _Optional[int] = ..., replica: _Optional[int] = ..., positions: _Optional[_Iterable[int]] = ..., sums: _Optional[bytes] = ..., differs: bool = ...) -> None: ...
+    def __init__(self, partition: _Optional[int] = ..., replica: _Optional[int] = ..., positions: _Optional[_Iterable[int]] = ..., sums: _Optional[bytes] = ..., differs: _Optional[bool] = ...) -> None: ...
 
 class AppendBatchReply(_message.Message):
     __slots__ = ("sequence", "appended", "stateless")
@@ -227,7 +227,7 @@ class Appended(_message.Message):
     accepted: bool
     match: int
     hint_epoch: int
-    def __init__(self, partition: _Optional[int] = ..., from_replica: _Optional[int] = ..., to_replica: _Optional[int] = ..., epoch: _Optional[int] = ..., accepted: bool = ..., match: _Optional[int] = ..., hint_epoch: _Optional[int] = ...) -> None: ...
+    def __init__(self, partition: _Optional[int] = ..., from_replica: _Optional[int] = ..., to_replica: _Optional[int] = ..., epoch: _Optional[int] = ..., accepted: _Optional[bool] = ..., match: _Optional[int] = ..., hint_epoch: _Optional[int] = ...) -> None: ...
 
 class Votes(_message.Message):
     __slots__ = ("requests", "replies", "hand_overs")
@@ -257,7 +257,7 @@ class VoteRequest(_message.Message):
     last_epoch: int
     pre: bool
     ordered: bool
-    def __init__(self, partition: _Optional[int] = ..., from_replica: _Optional[int] = ..., to_replica: _Optional[int] = ..., epoch: _Optional[int] = ..., last_position: _Optional[int] = ..., last_epoch: _Optional[int] = ..., pre: bool = ..., ordered: bool = ...) -> None: ...
+    def __init__(self, partition: _Optional[int] = ..., from_replica: _Optional[int] = ..., to_replica: _Optional[int] = ..., epoch: _Optional[int] = ..., last_position: _Optional[int] = ..., last_epoch: _Optional[int] = ..., pre: _Optional[bool] = ..., ordered: _Optional[bool] = ...) -> None: ...
 
 class VoteReply(_message.Message):
     __slots__ = ("partition", "from_replica", "to_replica", "epoch", "granted", "pre", "lease_left_us", "doubtful")
@@ -277,7 +277,7 @@ class VoteReply(_message.Message):
     pre: bool
     lease_left_us: int
     doubtful: bool
-    def __init__(self, partition: _Optional[int] = ..., from_replica: _Optional[int] = ..., to_replica: _Optional[int] = ..., epoch: _Optional[int] = ..., granted: bool = ..., pre: bool = ..., lease_left_us: _Optional[int] = ..., doubtful: bool = ...) -> None: ...
+    def __init__(self, partition: _Optional[int] = ..., from_replica: _Optional[int] = ..., to_replica: _Optional[int] = ..., epoch: _Optional[int] = ..., granted: _Optional[bool] = ..., pre: _Optional[bool] = ..., lease_left_us: _Optional[int] = ..., doubtful: _Optional[bool] = ...) -> None: ...
 
 class HandOver(_message.Message):
     __slots__ = ("partition", "from_replica", "to_replica", "epoch")
@@ -315,7 +315,7 @@ class BeatReply(_message.Message):
     lease: float
     catalog_epoch: int
     catalog_version: int
-    def __init__(self, sequence: _Optional[int] = ..., unfollowed: _Optional[bytes] = ..., has_spare_cpu: bool = ..., lease: _Optional[float] = ..., catalog_epoch: _Optional[int] = ..., catalog_version: _Optional[int] = ...) -> None: ...
+    def __init__(self, sequence: _Optional[int] = ..., unfollowed: _Optional[bytes] = ..., has_spare_cpu: _Optional[bool] = ..., lease: _Optional[float] = ..., catalog_epoch: _Optional[int] = ..., catalog_version: _Optional[int] = ...) -> None: ...
 
 class SplitRequest(_message.Message):
     __slots__ = ("cluster_id", "to_node", "partition", "replica", "low", "high", "cut", "left", "right", "left_replica", "right_replica")
