@@ -20,12 +20,13 @@ def define_scenario(scenario: Parser) -> None:
 
     run = scenario.add_subcommand("run", "run a workload or your program through faults, and check what it saw", _run)
     run.add_argument("file", metavar="FILE", help="a scenario (TOML), or the name of a shipped one")
-    run.add_argument(
+    program = run.add_argument(
         "program",
-        nargs="*",
+        nargs="+",
         metavar="PROGRAM",
         help="the program and its arguments, after -- (default: a built-in workload)",
     )
+    program.required = False  # without one, the built-in workload runs
     run.add_argument(
         "--endpoint",
         "--endpoint-url",
@@ -53,7 +54,7 @@ def define_scenario(scenario: Parser) -> None:
 def _run(arguments: argparse.Namespace) -> int:
     scenario = read_scenario(arguments.file)
     path = arguments.report or Path(f"{scenario.name}-report.html")
-    program = arguments.program
+    program = arguments.program or []
     if not program and (arguments.port or arguments.dynamodb_only):
         raise CommandError("--port and --dynamodb-only need a program; name a running cluster with --endpoint.")
     inputs = [arguments.file, *filter(os.path.isfile, program)]
