@@ -110,7 +110,7 @@ def test_the_committed_files_cover_every_workload():
     parse_changes(command.BUDGETS.read_bytes())
     baseline = decode_baseline(command.BASELINE.read_text())
     for workload in WORKLOADS:
-        assert baseline[workload].keys() >= {"bytecodes 3.11", "bytecodes 3.12", "bytecodes 3.13", *COUNTS[1:]}
+        assert baseline[workload].keys() >= {"bytecodes 3.14", *COUNTS[1:]}
 
 
 def test_a_comparison_shows_ratios_and_the_functions_that_changed_most():

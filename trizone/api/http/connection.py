@@ -223,10 +223,9 @@ class HttpConnection(asyncio.BufferedProtocol):
         if not self._is_in_head:
             return
         name = name.lower()
-        headers = self._headers
-        if name in headers:
-            value = merge_repeated_header(headers, name, value)
-        headers[name] = value
+        if name in self._headers:
+            value = merge_repeated_header(self._headers, name, value)
+        self._headers[name] = value
 
     def cross_origin_lines(self) -> bytes:
         """Return the CORS header lines for the current request, which has an Origin."""

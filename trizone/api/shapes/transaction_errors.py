@@ -55,8 +55,10 @@ def _names_are_valid(actions: list[dict[str, Any]]) -> bool:
 def table_names(operation: str, body: dict[str, Any]) -> Iterator[tuple[int, str, str]]:
     """Yield the position from 1, the kind, and the table's name or ARN of each action that names a table."""
     for number, action in enumerate(body.get("TransactItems", ()), 1):
+        if action is None:
+            continue
         for kind in ACTION_KINDS[operation]:
-            if action is not None and kind in action and "TableName" in action[kind]:
+            if kind in action and "TableName" in action[kind]:
                 yield number, kind, action[kind]["TableName"]
 
 
