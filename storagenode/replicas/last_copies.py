@@ -66,7 +66,7 @@ class LastCopies:
             return False
         if record.state is PartitionState.DROPPED and not record.children:  # no order names them: they go with it
             return False
-        return hosted.allows(StorePurpose.COPY) and any(map(self._parts.replicas.get, split.children))
+        return hosted.allows(StorePurpose.BACK_CHILDREN) and any(map(self._parts.replicas.get, split.children))
 
     async def _follow_later(self, parent: int) -> None:
         await asyncio.sleep(ASK_INTERVAL_S)

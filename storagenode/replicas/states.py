@@ -55,6 +55,8 @@ class StorePurpose(StrEnum):
     """Search the rows for damage, and compare them with other replicas."""
     COPY = auto()
     """Copy the rows into other stores, to split or encrypt them."""
+    BACK_CHILDREN = auto()
+    """Keep the rows for a split's children, which can be derived from them now or once it has its keys."""
     COMPACT = auto()
     """Save space that nobody waits for, by a verified snapshot or a new file."""
     SNAPSHOT = auto()
@@ -83,6 +85,7 @@ FORBIDDEN_BY: Final[dict[StorePurpose, frozenset[ReplicaState]]] = {
     StorePurpose.UNLOCK: _GONE | {_State.HALTED, _State.HIDDEN_ROWS},
     StorePurpose.CHECK: _NO_ROWS | {_State.LOCKED, _State.DAMAGED},
     StorePurpose.COPY: _NO_ROWS | {_State.LOCKED, _State.DAMAGED},
+    StorePurpose.BACK_CHILDREN: _NO_ROWS | {_State.HALTED, _State.DAMAGED},
     StorePurpose.COMPACT: _NO_ROWS | {_State.FETCHING, _State.LOCKED, _State.DAMAGED},
     # Locked replicas and those beyond repair take snapshots too, or they would pin the node's log.
     StorePurpose.SNAPSHOT: _NO_ROWS | {_State.FETCHING, _State.WORSE_THAN_SNAPSHOT},

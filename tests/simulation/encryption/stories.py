@@ -66,6 +66,18 @@ def secret_replicas(made):
     }
 
 
+def take_keys(made, name, hosted):
+    """The node loses a table's keys, and cannot get them again."""
+
+    def forget():
+        made.node(name).node.keys.ring.forget(hosted.store.keys.record.keys)
+        hosted.store.keys.refresh()
+        hosted.lock_if_keyless()
+
+    made.cluster.keys.cut_off.add(name)
+    made.node(name).process.call(forget)
+
+
 async def restart(members, *, power_lost):
     for member in members:
         await member.crash(power_lost=power_lost)

@@ -17,6 +17,7 @@ from tests.simulation.encryption.stories import (
     put,
     restart,
     secret_replicas,
+    take_keys,
     tell,
 )
 from tests.simulation.harness.cluster import CLUSTER_ID
@@ -36,18 +37,6 @@ pytestmark = pytest.mark.extended
 
 def deferred_rows(hosted):
     return list(hosted.store.rows(layout.DEFERRED, layout.prefix_end(layout.DEFERRED)))
-
-
-def take_keys(made, name, hosted):
-    """The node loses a table's keys, and cannot get them again."""
-
-    def forget():
-        made.node(name).node.keys.ring.forget(hosted.store.keys.record.keys)
-        hosted.store.keys.refresh()
-        hosted.lock_if_keyless()
-
-    made.cluster.keys.cut_off.add(name)
-    made.node(name).process.call(forget)
 
 
 async def keyless_follower(made):
