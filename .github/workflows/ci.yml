@@ -16,7 +16,7 @@ jobs:
   ci:
     runs-on: ubuntu-latest
     # Debian, as root: .ci/run then installs the programs without which some tests are skipped.
-    container: { image: "python:3.11-bookworm", options: --init }
+    container: { image: "python:3.14-trixie", options: --init }
     timeout-minutes: 60
     steps:
       - uses: actions/checkout@v5
@@ -28,8 +28,8 @@ jobs:
     runs-on: ubuntu-latest
     strategy:
       fail-fast: false
-      matrix: { python: ["3.11", "3.12", "3.13", "3.14"] }
-    container: { image: "python:${{ matrix.python }}-bookworm", options: --init }
+      matrix: { python: ["3.14", "3.15"] } # the wheels of orjson for 3.15 need glibc 2.39
+    container: { image: "python:${{ matrix.python }}-trixie", options: --init }
     timeout-minutes: 20
     env: { PYTHON: "python${{ matrix.python }}" }
     steps:
@@ -47,6 +47,8 @@ jobs:
     steps:
       - uses: actions/checkout@v5
         with: { persist-credentials: false }
+      - uses: actions/setup-python@v6
+        with: { python-version-file: .python-version }
       - run: tools/install develop
       - name: The ordinary project serves, and Grafana refuses its default password
         run: |
@@ -79,12 +81,12 @@ jobs:
   macos:
     runs-on: macos-latest
     timeout-minutes: 20
-    env: { PYTHON: python3.13 }
+    env: { PYTHON: python3.14 }
     steps:
       - uses: actions/checkout@v5
         with: { persist-credentials: false }
       - uses: actions/setup-python@v6
-        with: { python-version: "3.13" }
+        with: { python-version-file: .python-version }
       - run: make up ARGS=--detach
       - run: .venv/bin/trizone status
       - run: .venv/bin/trizone stop

@@ -37,7 +37,7 @@ jobs:
     runs-on: ${{ matrix.os }}
     timeout-minutes: 20
     env:
-      CIBW_BUILD: cp311-manylinux_* cp311-macosx_* # the stable ABI serves later Pythons too
+      CIBW_BUILD: cp314-manylinux_* cp314-macosx_* # the stable ABI serves later Pythons too
       # The extension is optional, so the build alone would pass without it.
       CIBW_TEST_COMMAND: python -c "import trizone.dynamo._item_scan" && trizone --version
     steps:
