@@ -17,9 +17,9 @@ from tests.support.doc_commands import blocks, page
 CLIENTS_PAGE, RECIPES_PAGE = "docs/using/clients.md", "docs/using/recipes-java-go.md"
 _JVM_OPTIONS = "-Xmx512m -XX:TieredStopAtLevel=1"  # a small heap and the quick compiler: clusters share the cores
 _REMEDIES = {
-    "javac": "Java 17 or later is not installed (Debian: default-jdk-headless)",
-    "mvn": "Maven is not installed (Debian: maven)",
-    "go": "Go is not installed (conda-forge: go)",
+    "javac": "Java 25 or later is not installed (conda-forge: openjdk)",
+    "mvn": "Maven 3.10 or later is not installed (see maven.apache.org)",
+    "go": "Go 1.27 or later is not installed (conda-forge: go)",
 }
 
 

@@ -141,7 +141,7 @@ def test_the_tests_pass_and_the_check_finds_their_bug(project, line, test, tmp_p
     assert test in finding["test"]
 
 
-@pytest.mark.parametrize(("project", "package"), [(java_project, "default-jdk-headless"), (go_module, "conda-forge")])
+@pytest.mark.parametrize(("project", "package"), [(java_project, "openjdk"), (go_module, "conda-forge")])
 def test_without_java_or_go_their_tests_are_skipped_with_the_remedy(project, package, monkeypatch, tmp_path):
     monkeypatch.setenv("PATH", str(tmp_path))
     with pytest.raises(pytest.skip.Exception, match=package):
