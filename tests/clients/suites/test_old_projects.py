@@ -1,7 +1,6 @@
 """Projects that cannot install Trizone, old versions of pytest, and the tools that drop variables."""
 
 import json
-import os
 import shutil
 import subprocess
 import sys
@@ -25,7 +24,8 @@ class Test(unittest.TestCase):
         shop.create()
         assert shop.charge() == 1
 """
-SHOWS = 'echo "got $AWS_ENDPOINT_URL_DYNAMODB $AWS_SHARED_CREDENTIALS_FILE $MINE"'
+# The second word is a size: `trizone run` hides the user's profiles behind an empty file.
+SHOWS = 'echo "got $AWS_ENDPOINT_URL_DYNAMODB $(wc -c < $AWS_SHARED_CREDENTIALS_FILE) $MINE"'
 TOX_SECTION = f"skip_install = true\nallowlist_externals = sh\ncommands = sh -c '{SHOWS}'"
 TOX_TABLE = f'skip_install = true\nallowlist_externals = ["sh"]\ncommands = [["sh", "-c", {json.dumps(SHOWS)}]]'
 TOX_FILES = {
@@ -106,7 +106,7 @@ def test_tox_passes_the_variables_on_beside_the_users_own(tmp_path, section, bel
     (folder := tmp_path / below).mkdir(exist_ok=True)
     (folder / "starts.py").write_text(starts)
     shown = [each.split() for each in run_python(folder, "starts").stdout.splitlines() if each.startswith("got")]
-    assert [(each[1][:16], *each[2:]) for each in shown] == [("http://127.0.0.1", os.devnull, "mine")]
+    assert [(each[1][:16], *each[2:]) for each in shown] == [("http://127.0.0.1", "0", "mine")]
 
 
 @pytest.fixture
@@ -139,4 +139,4 @@ def test_tox_keeps_the_variables_that_its_file_lists_in_either_spelling(tmp_path
     (tmp_path / "tox.ini").write_text(f"[testenv]\n{TOX_SECTION}\n{setting} = MINE")
     output = run_python(tmp_path, "trizone", "run", "--", "env", "MINE=mine", "VIRTUALENV_NO_SEED=1", str(tox)).stdout
     shown = [each.split() for each in output.splitlines() if each.startswith("got")]
-    assert [(each[1][:16], *each[2:]) for each in shown] == [("http://127.0.0.1", os.devnull, "mine")], output
+    assert [(each[1][:16], *each[2:]) for each in shown] == [("http://127.0.0.1", "0", "mine")], output
