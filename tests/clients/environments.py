@@ -67,6 +67,8 @@ def prepare(client: Client, folder: Path) -> None:
 def _prepare(client: Client, folder: Path) -> None:
     ready = folder / "ready"
     wanted = " ".join((*client.python, *client.node, *client.conda))
+    if client.python:  # some of these environments import Trizone, so an earlier Python's must not be reused
+        wanted += f" on {sys.implementation.cache_tag}"
     if ready.exists() and ready.read_text() == wanted:
         return
     shutil.rmtree(folder, ignore_errors=True)
