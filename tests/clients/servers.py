@@ -10,7 +10,7 @@ from contextlib import contextmanager
 from tests.clients.environments import HOME, Client, prepare
 from tests.support.waiting import eventually
 
-MINISTACK = Client("ministack", "", python=("ministack==1.5.33",))
+MINISTACK = Client("ministack", "", python=("ministack==1.6.4",))
 KINESALITE = Client("kinesalite", "", node=("kinesalite@3.3.3",))
 MOTO = Client("moto", "bin/moto_server -H 127.0.0.1 -p", python=("moto[dynamodb]", "flask", "flask-cors"))
 

@@ -163,7 +163,7 @@ def test_the_sources_of_serverless(project, trizone_cluster, file, sections):
 
 # --- sources compiled with the project's own TypeScript ---
 
-TYPESCRIPT = Client("typescript", "", node=("typescript@5",))
+TYPESCRIPT = Client("typescript", "", node=("typescript@6",))  # version 7 has no compiler in JavaScript
 
 
 async def test_typescript_compiles_a_project_without_esbuild(tmp_path, monkeypatch):
