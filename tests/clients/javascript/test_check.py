@@ -65,15 +65,15 @@ def test_a_module_with_a_helpers_name_is_checked_unless_it_is_excluded(tmp_path)
 
 
 TOOLS = (
-    "@aws-sdk/client-dynamodb@3.1189.0",
+    "@aws-sdk/client-dynamodb@3.1200.0",
     "@aws-sdk/lib-dynamodb@3.1186.0",
     "cross-env@10.1.0",
     "dynamoose@4.2.0",
     "electrodb@3.9.3",
     "jest@30.5.2",
-    "pnpm@9.15.9",
-    "turbo@2.11.18",
-    "vitest@3.2.7",
+    "pnpm@12.31.0",
+    "turbo@2.11.19",
+    "vitest@5.1.2",
     "yarn@1.22.22",
 )
 OFFLINE = (
@@ -81,6 +81,8 @@ OFFLINE = (
     "TURBO_NO_UPDATE_NOTIFIER=1",
     "TURBO_DAEMON=false",
     "npm_config_update_notifier=false",
+    "pnpm_config_update_notifier=false",
+    "pnpm_config_verify_deps_before_run=false",  # it would install the project anew
     "YARN_DISABLE_SELF_UPDATE_CHECK=true",
 )
 REPLACING = "NODE_OPTIONS=--experimental-vm-modules"
@@ -141,7 +143,7 @@ def test_a_script_may_replace_node_options(folder, command, script):
 @pytest.mark.parametrize(("options", "other_script"), [("", "true"), ("--env-mode=strict --cache=local:rw", "false")])
 def test_turborepo_runs_every_package_in_every_rerun(folder, options, other_script):
     write_package(
-        folder, f"turbo run test --concurrency=1 {options}", workspaces=["apps/*"], packageManager="npm@10.8.2"
+        folder, f"turbo run test --concurrency=1 {options}", workspaces=["apps/*"], packageManager="npm@11.21.3"
     )
     (folder / "turbo.json").write_text(json.dumps({"tasks": {"test": {}}, "remoteCache": {"enabled": False}}))
     for name, script in {"another": other_script, "first": f"{REPLACING} jest", "second": f"{REPLACING} jest"}.items():
