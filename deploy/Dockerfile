@@ -2,7 +2,7 @@
 # Without a command it runs a whole cluster: docker run -p 127.0.0.1:8000:8000 trizone
 # With --target dynamodb-local it has the user, working directory and command of DynamoDB Local's image.
 # It builds with the classic builder of Docker 20.10 too, so without `RUN --mount`, `COPY --chmod` and heredocs.
-ARG PYTHON_IMAGE=python:3.11-slim-bookworm
+ARG PYTHON_IMAGE=python:3.14-slim-trixie
 
 FROM ${PYTHON_IMAGE} AS dependencies
 # For the C extension. The compiler does not reach the final image.
@@ -23,7 +23,7 @@ COPY . /source/
 RUN /opt/trizone/bin/pip install --no-cache-dir --disable-pip-version-check --no-deps --root /built /source
 
 FROM dependencies AS libraries
-RUN /opt/trizone/bin/pip uninstall --yes --quiet pip setuptools
+RUN /opt/trizone/bin/pip uninstall --yes --quiet pip
 # This file allows `trizone container`: see trizone/cluster/runtime/image.py.
 RUN touch /opt/trizone/container-image
 

@@ -26,7 +26,7 @@ NODE = "us-east-1a-1"
 def neighbour(tmp_path):
     """A project with the ordinary ports, whose names are as close to the drill's as they can be."""
     service = {
-        "image": "python:3.11-slim-bookworm",
+        "image": "python:3.14-slim-trixie",
         "command": ["sleep", "infinity"],
         "stop_signal": "SIGKILL",
         "ports": [f"127.0.0.1:{port}:{port}" for port in (3000, 8000, 8100, 9090)],

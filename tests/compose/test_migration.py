@@ -134,7 +134,7 @@ def test_the_image_adds_no_set_user_id_program():
     find = ("find", "/", "-xdev", "-type", "f", "-perm", "/6000")
     ours, base = (
         set(docker("run", "--rm", "--user", "0", "--entrypoint", "env", image, *find).split())
-        for image in ("trizone", "python:3.11-slim-bookworm")
+        for image in ("trizone", "python:3.14-slim-trixie")
     )
     assert ours <= base
 
