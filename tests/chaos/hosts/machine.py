@@ -36,6 +36,8 @@ def require_machines():
     for tool, package in {"systemd-nspawn": "systemd-container", "mmdebstrap": "mmdebstrap"}.items():
         if not shutil.which(tool):
             pytest.skip(f"{tool} is not on the PATH (Debian: {package})")
+    if not shutil.which("micromamba"):
+        pytest.skip("micromamba is not on the PATH")
 
 
 class Machine:

@@ -21,7 +21,7 @@ def zones_of(hosts):
 
 
 async def install_trizone(machines, checkout=ROOT):
-    """The first line of step 3, which is also that of an upgrade."""
+    """The first line of step 3."""
     await clone_and_run(machines, checkout, PIP)
 
 

@@ -11,7 +11,7 @@ from pathlib import Path
 from tests.chaos.harness.deployment import Deployment, role_of
 from tests.chaos.harness.zones import DistantZones
 from tests.chaos.hosts.machine import HOME, Machine
-from tests.chaos.hosts.site import BALANCER, block, clone_and_run
+from tests.chaos.hosts.site import BALANCER, block, change_python, clone_and_run
 from tests.support.doc_commands import page
 from tests.support.waiting import eventually_async
 
@@ -54,9 +54,8 @@ class Servers(Deployment):
         await clone_and_run([self.machines[host] for host in hosts], checkout, block(INSTALL, "sh", "useradd"))
 
     async def upgrade(self, checkout: Path, *hosts: str) -> None:
-        """Run only pip, which keeps the unit, and replaces the files under running processes."""
-        (pip,) = (line for line in block(INSTALL, "sh", "useradd").splitlines() if "pip" in line)
-        await clone_and_run([self.machines[host] for host in hosts], checkout, pip)
+        """Change Python and Trizone under running processes, and keep the unit."""
+        await change_python([self.machines[host] for host in hosts], checkout)
 
     def configure(self, host: str) -> None:
         """Step 3: copy the files that its table lists, and adapt its settings."""

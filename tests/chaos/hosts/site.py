@@ -8,9 +8,9 @@ from contextlib import ExitStack, contextmanager
 from textwrap import dedent
 
 from tests.chaos.harness.zones import HUB_ADDRESS, RUN, DistantZones, require_delay
-from tests.chaos.hosts.debian import download_wheels, root_file_system
+from tests.chaos.hosts.debian import download_wheels, root_file_system, with_python_of
 from tests.chaos.hosts.machine import Machine, require_machines
-from tests.support.doc_commands import blocks
+from tests.support.doc_commands import blocks, page
 from tests.support.launching import version_at
 from tests.support.sources import ROOT
 
@@ -48,9 +48,15 @@ async def clone_and_run(machines, checkout, script):
     first, *others = machines
     await first.shell("rm -rf /mnt/clone /mnt/installed")
     await asyncio.to_thread(shutil.copytree, checkout, first.shared / "mnt/clone", symlinks=True, ignore=left_out)
-    await first.shell(f"cd /mnt/clone\n{script}\ncp -a /opt/trizone /mnt/installed")
+    await first.shell(f"cd /mnt/clone\n{with_python_of(checkout, script)}\ncp -a /opt/trizone /mnt/installed")
     for machine in others:
         await machine.shell("cd /mnt/clone\n" + re.sub(r"(?m)^.*pip install.*", _COPY_INSTALLED, script))
+
+
+async def change_python(machines, checkout):
+    """Upgrade or downgrade machines whose environment has another Python than this version's."""
+    steps = page("docs/running/servers.md", "Move a server to another Python")
+    await clone_and_run(machines, checkout, block(steps, "sh", "venv"))
 
 
 @contextmanager

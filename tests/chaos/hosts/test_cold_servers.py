@@ -12,7 +12,7 @@ from tests.chaos.harness.load import Load, create_table, under_load, values_foun
 from tests.chaos.hosts import manual_steps as steps
 from tests.chaos.hosts.machine import HOME
 from tests.chaos.hosts.manual_steps import CHECK, CONFIG, FILE, FIRST
-from tests.chaos.hosts.site import ENDPOINT, booted, release
+from tests.chaos.hosts.site import ENDPOINT, booted, change_python, release
 from tests.support.call_filter import UNITS
 from tests.support.cold_files import evict
 from tests.support.sources import ROOT
@@ -55,7 +55,7 @@ async def test_servers_reboot_with_a_table_of_twice_a_nodes_memory(machines, fir
     async with under_load(load := Load(), [client] * 2, seed=1):
         await back_up_by_timer(servers[0])
         if first_version != ROOT:
-            await upgrade(machines)
+            await upgrade(machines, first_version)
     assert load.failed == []
 
     for server in servers:
@@ -108,19 +108,35 @@ async def back_up_by_timer(server):
     assert (await server.shell(f"trizone cluster backup --list {CONFIG}")).count("scheduled") == 1
 
 
-async def upgrade(machines):
-    """Follow "Process by process" in docs/running/upgrades.md."""
+async def upgrade(machines, former):
+    """Follow "Process by process" in docs/running/upgrades.md. One server first tries the way back."""
     servers = [machines[host] for host in FIRST]
     await servers[0].shell(CHECK)
-    await steps.install_trizone(machines.values())
+    assert await pythons_of(servers[0]) == {"python3.11"}
+    await change_python(machines.values(), ROOT)
+    await servers[0].shell(f"trizone cluster upgrade hold {CONFIG}")
+    for running, following in (("python3.14", former), ("python3.11", ROOT)):
+        for role in METRICS_PORTS:
+            await restart(servers[1], role)
+        assert await pythons_of(servers[1]) == {running}
+        await change_python([servers[1]], following)
     for server in servers:
         await server.shell(f"rm -r {REPRIEVE}; systemctl daemon-reload")
     for role in METRICS_PORTS:
         for server in servers:
             await restart(server, role)
+    await servers[0].shell(f"trizone cluster upgrade finish {CONFIG}")
     await servers[0].shell(CHECK)
     for server in servers:
+        assert await pythons_of(server) == {"python3.14"}
+        await server.shell("rm -r /opt/trizone/lib/python3.11")
         assert (server.root / "etc/systemd/system/trizone@.service").read_text() == UNITS["released"].read_text()
+
+
+async def pythons_of(server):
+    """Return the names of the programs that its services run."""
+    program = 'basename "$(readlink /proc/$(systemctl show --property=MainPID --value trizone@$role)/exe)"'
+    return set((await server.shell(f"for role in {' '.join(METRICS_PORTS)}; do {program}; done")).split())
 
 
 async def restart(server, role):
