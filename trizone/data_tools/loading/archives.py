@@ -80,9 +80,16 @@ def unpacked(path: Path, warn: Callable[[str], None]) -> Iterator[Path]:
         except tarfile.ReadError:  # bzip2 returns a damaged block's bytes before it compares the checksum
             raise CommandError(f"The archive {path} cannot be unpacked: it is damaged, or no tar archive.") from None
         except _DAMAGE as error:
-            cause = "it needs too much memory" if isinstance(error, MemoryError) else getattr(error, "strerror", None)
-            raise CommandError(f"The archive {path} cannot be unpacked: {str(cause or error)[:200]}.") from None
+            raise CommandError(f"The archive {path} cannot be unpacked: {_cause(error)[:200]}.") from None
         yield folder
+
+
+def _cause(error: Exception) -> str:
+    if isinstance(error, MemoryError):
+        return "it needs too much memory"
+    if isinstance(error, OSError):
+        return error.strerror or "it is damaged"  # bzip2 reports damage as an OSError without a number
+    return str(error)
 
 
 def _unpack(members: Iterator[_Member], folder: Path) -> None:
