@@ -2,6 +2,7 @@
 
 import asyncio
 import gzip
+import inspect
 import json
 from collections import Counter
 from contextlib import ExitStack
@@ -97,7 +98,7 @@ class World(Site):
             return result
 
         line = asyncio.Lock()
-        self.enter(patch.object(owner, method, counted_async if asyncio.iscoroutinefunction(original) else counted))
+        self.enter(patch.object(owner, method, counted_async if inspect.iscoroutinefunction(original) else counted))
 
     def count_blocks(self):
         self.count(loader, "encode_rows", "rows stored", lambda _, rows: len(rows) / COUNT)
