@@ -8,7 +8,7 @@ all clones on a machine choose the same one.
 import sys
 import sysconfig
 
-OLDEST_VERSION = (3, 11)
+OLDEST_VERSION = (3, 14)
 NEWEST_TESTED_VERSION = (3, 14)
 OPTIMISED, UNOPTIMISED, UNTESTED = range(3)
 

@@ -3,13 +3,14 @@
 import os
 import subprocess
 import sys
+import tomllib
 import zipfile
 
 import pytest
 from uv import find_uv_bin
 
 from tests.support.sources import ROOT
-from tools.python_rank import rank
+from tools.python_rank import OLDEST_VERSION, rank
 from tools.with_pip_settings import parse_settings, uv_environment, uv_options
 
 WITH_PIP_SETTINGS = (sys.executable, ROOT / "tools/with_pip_settings.py")
@@ -21,6 +22,11 @@ def test_optimised_pythons_come_first_and_untested_ones_last():
     assert rank((3, 14), "/usr", {}) == rank((3, 14), "/opt/python", OPTIMISED) < plain
     assert plain < rank((3, 15), "/usr", OPTIMISED)
     assert plain < rank((3, 14), "/usr", OPTIMISED | {"Py_GIL_DISABLED": 1})
+
+
+def test_no_python_is_chosen_that_pip_would_refuse():
+    project = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]
+    assert project["requires-python"] == ">={}.{}".format(*OLDEST_VERSION)
 
 
 def test_variables_beat_the_section_install_which_beats_the_global_one():
