@@ -61,6 +61,7 @@ class ReleaseApi:
         self._pods_path = f"/api/v1/namespaces/{self.namespace}/pods"
         self._query = urlencode({"labelSelector": "app.kubernetes.io/name=trizone"})
         self._tls = ssl.create_default_context(cafile=ACCOUNT / "ca.crt")
+        self._tls.verify_flags &= ~ssl.VERIFY_X509_STRICT  # the authorities of older clusters may lack some extensions
 
     def stateful_sets(self) -> Any:
         """Return the StatefulSets of all clusters in the namespace."""

@@ -9,6 +9,7 @@ from urllib.parse import unquote, urlsplit
 
 import msgspec
 
+from trizone.cluster.net.trust import trusting
 from trizone.cluster.security.https import TlsError
 from trizone.cluster.settings import RouterSettings
 
@@ -46,7 +47,7 @@ def trusted_by(settings: RouterSettings) -> ssl.SSLContext:
 
     Raises TlsError.
     """
-    context = ssl.create_default_context()
+    context = trusting()
     context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
     for path in filter(None, (settings.region_authorities, settings.https_certificate)):
         try:

@@ -32,6 +32,7 @@ from trizone.cluster.cache_routes import (
 from trizone.cluster.cache_settings import CacheSettings
 from trizone.cluster.net.aws_client import AwsClient, body_of
 from trizone.cluster.net.http_client import IDLE_MAX, HttpError
+from trizone.cluster.net.trust import trusting
 from trizone.cluster.runtime.clock import Clock
 from trizone.cluster.security.signing import SigningKey
 from trizone.cluster.settings import SettingsError
@@ -187,6 +188,6 @@ class RouterBackend:
 def _tls_context(authorities: str) -> ssl.SSLContext | None:
     """Return a TLS context that trusts the authorities in this file, or None without one. Raises SettingsError."""
     try:
-        return ssl.create_default_context(cafile=authorities) if authorities else None
+        return trusting(authorities) if authorities else None
     except OSError as error:
         raise SettingsError(f"{authorities} has no certificate authorities: {error.strerror}.") from None

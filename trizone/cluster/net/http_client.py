@@ -14,6 +14,8 @@ from urllib.parse import urlsplit
 
 import httptools
 
+from trizone.cluster.net.trust import trusting
+
 CONNECT_S: Final = 5.0
 IDLE_S: Final = 1.5
 """An unused connection is closed after this. Some servers close theirs after 2 s, and a request could be lost."""
@@ -49,7 +51,7 @@ class _HttpStreams(NamedTuple):
 
 @cache
 def _system_trust() -> ssl.SSLContext:
-    return ssl.create_default_context()  # loading the authorities blocks the event loop
+    return trusting()  # loading the authorities blocks the event loop
 
 
 class HttpClient:

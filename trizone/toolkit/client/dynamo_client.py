@@ -24,6 +24,7 @@ import orjson
 
 from trizone.api.http.messages import OWN_REGION_HEADER
 from trizone.cluster.net.handshakes import TRYING_PROTOCOL
+from trizone.cluster.net.trust import trusting
 from trizone.cluster.security.signing import SigningKey, signed_headers
 from trizone.cluster.security.sigv4 import SERVICE
 from trizone.dynamo.backoff import Backoff
@@ -280,7 +281,7 @@ class DynamoClient:
 def client_tls_context(bundle: str) -> ssl.SSLContext:
     """Return a TLS context that trusts the authorities in this file, or the system's. Raises SetupError."""
     try:
-        return ssl.create_default_context(cafile=bundle or None)
+        return trusting(bundle)
     except OSError as error:
         raise SetupError(f"{bundle}, which AWS_CA_BUNDLE names, cannot be read: {error.strerror}.") from None
 
