@@ -7,6 +7,7 @@ import json
 import sys
 from pathlib import Path
 
+from trizone.cluster.runtime.file_kinds import exists
 from trizone.cluster.runtime.text_files import TextError, parse_toml, read_limited
 from trizone.cluster.security.access import OPERATOR, ROLES
 from trizone.cluster.security.expiry import AUTHORITY, shown_time
@@ -89,7 +90,7 @@ def define_certs(certs: Parser) -> None:
 def _authority(arguments: argparse.Namespace) -> None:
     """Create the certificate authority, for `trizone certs init`."""
     directory: Path = arguments.directory
-    if (directory / "ca.pem").exists():
+    if exists(directory / "ca.pem"):
         if arguments.keep:
             return
         raise CommandError(f"{directory} holds an authority already.")
@@ -103,7 +104,7 @@ def _issue(arguments: argparse.Namespace) -> None:
     name = arguments.name or arguments.role
     if name in ("ca", "ca-key") or "/" in name or name.startswith("."):
         raise CommandError(f"{name!r} cannot be the name of a certificate.")
-    if arguments.keep and (directory / f"{name}.pem").exists():
+    if arguments.keep and exists(directory / f"{name}.pem"):
         return
     authority, identity = read_authority(directory)
     pair = new_certificate(authority, identity, arguments.role, name, arguments.host, now(), arguments.days)

@@ -6,6 +6,7 @@ import argparse
 from pathlib import Path
 
 from trizone.cli.cluster_backups.commands import add_backup_commands
+from trizone.cluster.runtime.file_kinds import exists
 from trizone.errors import CommandError
 from trizone.operator_tools.servers.cluster_secrets import make_admin, make_cluster_file
 from trizone.toolkit.client.target import add_target
@@ -120,7 +121,7 @@ def _fork(arguments: argparse.Namespace) -> None:
 
 def _init(arguments: argparse.Namespace) -> None:
     path: Path = arguments.file
-    if path.exists():
+    if exists(path):
         if arguments.keep:
             return
         raise CommandError(f"{path} is there already; a cluster keeps its id for ever.")

@@ -14,6 +14,7 @@ from pathlib import Path
 from typing import Any
 
 from trizone.cluster.configuration import parse_settings
+from trizone.cluster.runtime.file_kinds import exists
 from trizone.cluster.runtime.random_source import SystemRandom
 from trizone.cluster.runtime.text_files import TextError, decode_text, parse_toml, read_limited
 from trizone.cluster.settings import Settings, SettingsError
@@ -75,7 +76,7 @@ def _read(path: Path) -> _SettingsFile:
         raise CommandError(f"{path} is not a TOML file: {str(error).rstrip('.')}.") from None
     except SettingsError as error:
         raise CommandError(str(error)) from None
-    if (path.absolute().parent.parent / "cluster.json").exists() and path.absolute().parent.name == "config":
+    if exists(path.absolute().parent.parent / "cluster.json") and path.absolute().parent.name == "config":
         raise CommandError(f"`trizone up` writes {path} at each start. A copy of its folder needs no fork: start it.")
     if isinstance(data := values.get("data"), str) and DataDirectory(Path(data)).in_use():
         raise CommandError(f"A process runs on {data}, which {path} names. Only a stopped copy can be forked.", code=1)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
+from trizone.cluster.runtime.file_kinds import exists
 from trizone.cluster.runtime.text_files import read_limited
 from trizone.cluster.security.access import AUTO_ADMIN
 from trizone.errors import CommandError, explaining_os_errors
@@ -37,7 +38,7 @@ def generate(path: Path, directory: Path | None, decommissioned: list[str]) -> N
         print(f"An auto-admin moves to {moved.host}. Stop the former one, and restart all processes one at a time.")
     if former.archive and former.archive != layout.archive:
         warn(f"warning: backups and recovery points stay behind in {former.archive}, unless you copy it first.")
-    if not (root / "certs/ca-key.pem").exists():
+    if not exists(root / "certs/ca-key.pem"):
         warn(f"warning: {root / 'certs/ca-key.pem'} is missing. New servers and renewals will need it.")
     if not before:
         print(f"This is a new cluster. Keep {root} private, and back it up: it has the cluster's keys.")

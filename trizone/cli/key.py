@@ -27,6 +27,7 @@ from trizone.cluster.encryption.key_file import (
     new_key,
     read_keys,
 )
+from trizone.cluster.runtime.file_kinds import exists
 from trizone.cluster.runtime.random_source import SystemRandom
 from trizone.cluster.runtime.text_files import TextError, parse_toml, read_limited
 from trizone.cluster.security.secrets import KEY_BYTES
@@ -87,7 +88,7 @@ def _version_record(arguments: argparse.Namespace, path: Path) -> Iterator[None]
         yield
         return
     parent = target.absolute().parent
-    regions = clusters_in(parent if (parent / REGIONS_FILE).exists() else target)
+    regions = clusters_in(parent if exists(parent / REGIONS_FILE) else target)
     records = []
     for region in regions:
         cluster = region.cluster()

@@ -21,6 +21,7 @@ from trizone.cluster.catalog.splits import shown_name
 from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.catalog.witnesses import witnessed_names
 from trizone.cluster.features import Feature
+from trizone.cluster.runtime.file_kinds import exists, is_dir
 from trizone.cluster.runtime.local_disk import LocalDisk
 from trizone.cluster.settings import StorageNodeSettings
 from trizone.dynamo.digits import saturated
@@ -112,7 +113,7 @@ def _stores(folder: str) -> LmdbStores:
 def _settings(data: Path, files: Sequence[str], name: str) -> StorageNodeSettings:
     """Read the node's settings, from its files or from those that `trizone up` wrote into `data`."""
     path = DataDirectory(data).config / f"{name}.toml"
-    if not files and not (path.exists() and (data / "nodes" / name).is_dir()):
+    if not files and not (exists(path) and is_dir(data / "nodes" / name)):
         known = ", ".join(sorted(each.name for each in data.glob("nodes/*")))
         advice = f"its storage nodes are {known}" if known else "name its settings with --config"
         raise CommandError(f"There is no node {name} of a cluster in {data}; {advice}.")
@@ -126,7 +127,7 @@ def _settings(data: Path, files: Sequence[str], name: str) -> StorageNodeSetting
 @contextmanager
 def _stopped(settings: StorageNodeSettings, *, may_have_lost: bool) -> Iterator[tuple[StoppedNode, str]]:
     """Yield the stopped node and its folder, holding the lock that keeps it from starting. Raises CommandError."""
-    if not Path(settings.data).is_dir():
+    if not is_dir(Path(settings.data)):
         raise CommandError(f"There is no data directory {settings.data}.")
     try:
         taken = take_folder(settings)

@@ -24,6 +24,7 @@ import msgspec
 
 from trizone.cluster.encryption.key_service import KeyRefusedError, KeyUnreachableError, no_such_key
 from trizone.cluster.encryption.key_states import DISABLED, uuid_text
+from trizone.cluster.runtime.file_kinds import exists
 from trizone.cluster.runtime.random_source import RandomSource
 from trizone.cluster.runtime.text_files import TextError, parse_toml
 from trizone.cluster.security.secrets import KEY_BYTES, Keyring, SecretError, check_private
@@ -144,7 +145,7 @@ def _write(path: Path, keys: MasterKeys) -> None:
     descriptor, temporary = tempfile.mkstemp(prefix=f".{path.name}.", dir=path.parent)
     try:
         with os.fdopen(descriptor, "w", encoding="ascii") as file:
-            if path.exists():  # the services may read it as another user or group
+            if exists(path):  # the services may read it as another user or group
                 before = path.stat()
                 os.fchown(descriptor, before.st_uid, before.st_gid)
                 os.fchmod(descriptor, stat.S_IMODE(before.st_mode))

@@ -23,6 +23,7 @@ from trizone.cluster.objects.store import (
     checked_key,
     folder_of,
 )
+from trizone.cluster.runtime.file_kinds import exists, is_dir, is_file
 from trizone.cluster.runtime.local_disk import LocalDisk
 from trizone.cluster.system.files import FINDER_FILE, sync_file
 from trizone.cluster.system.write_back import write_back
@@ -86,7 +87,7 @@ class FolderStore:
             raise kind(f"{error.filename or self._root}: {error.strerror}") from error
 
     def _path(self, key: str) -> Path:
-        if not self._create and not self._root.is_dir():
+        if not self._create and not is_dir(self._root):
             raise NoSuchBucketError(f"The specified bucket does not exist (create the folder {self._root})")
         path = self._root / key
         if not Path(os.path.realpath(path)).is_relative_to(os.path.realpath(self._root)):
@@ -95,7 +96,7 @@ class FolderStore:
 
     def _put(self, key: str, data: bytes) -> str:
         path = self._path(key)
-        new_folders = [folder for folder in path.parents if not folder.exists()]
+        new_folders = [folder for folder in path.parents if not exists(folder)]
         # Free space is measured at the nearest folder that exists.
         if (reserve := self._reserve(key)) and _free_bytes(path.parents[len(new_folders)]) - len(data) < reserve:
             raise StoreFullError(f"The disk of {self._root} has no free space beyond archive_reserve_bytes")
@@ -122,7 +123,7 @@ class FolderStore:
             LocalDisk().sync_directory(str(created.parent))
         with contextlib.suppress(OSError):
             os.link(original, path)
-        if is_linked := path.is_file():
+        if is_linked := is_file(path):
             LocalDisk().sync_directory(str(path.parent))
         return is_linked
 

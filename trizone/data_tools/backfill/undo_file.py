@@ -20,6 +20,7 @@ from typing import Final
 
 import msgspec
 
+from trizone.cluster.runtime.file_kinds import exists
 from trizone.cluster.system.files import sync_data, sync_directory
 from trizone.data_tools.backfill.changes import GuardedChange
 from trizone.data_tools.backfill.checkpoint import BackfillSubject
@@ -56,7 +57,7 @@ class UndoFile:
         self._failure = ""
         flags = os.O_RDWR | os.O_CREAT | os.O_APPEND if is_writable else os.O_RDONLY
         with self._reporting():
-            if path.exists() and not stat.S_ISREG(path.stat().st_mode):
+            if exists(path) and not stat.S_ISREG(path.stat().st_mode):
                 raise CommandError(f"The undo file {path} is not a regular file.")
             self._file = os.fdopen(os.open(path, flags, _MODE), "rb")
             try:

@@ -21,6 +21,7 @@ from itertools import chain
 from pathlib import Path, PurePosixPath
 from typing import IO, Any, Final, TypeAlias, cast
 
+from trizone.cluster.runtime.file_kinds import is_file
 from trizone.data_tools.loading.reading import start_of
 from trizone.errors import CommandError
 from trizone.formats.rows import FileError
@@ -67,7 +68,7 @@ def unpacked(path: Path, warn: Callable[[str], None]) -> Iterator[Path]:
 
     Raises CommandError and OSError.
     """
-    if not ARCHIVE.fullmatch(path.name) or not path.is_file() or is_text(start_of(path)):
+    if not ARCHIVE.fullmatch(path.name) or not is_file(path) or is_text(start_of(path)):
         yield path
         return
     with tempfile.TemporaryDirectory(prefix="trizone-import-") as parent:

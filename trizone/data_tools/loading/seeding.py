@@ -18,6 +18,7 @@ from typing import Any, Final, TypeAlias
 
 import msgspec
 
+from trizone.cluster.runtime.file_kinds import is_dir, is_file
 from trizone.cluster.runtime.text_files import decode_text
 from trizone.cluster.system.files import sync_directory
 from trizone.data_tools.loading.archives import ARCHIVE
@@ -227,9 +228,9 @@ def _load_part(client: RouterClient, part: Path, on_progress: ProgressCallback, 
 def _options_of(part: Path) -> ImportOptions:
     """Read the flags for a part from the file beside it. A part may always append. Raises CommandError."""
     file = Path(f"{part}{SUFFIX}")
-    if part.is_dir() and (inner := next(part.rglob(f"*{SUFFIX}"), None)):
+    if is_dir(part) and (inner := next(part.rglob(f"*{SUFFIX}"), None)):
         raise CommandError(f"The folder is imported as a whole, so {inner.name} must become {file.name} beside it.")
-    if not file.is_file():
+    if not is_file(file):
         return ImportOptions(append=True)
     try:
         if file.stat().st_size > OPTIONS_BYTES_MAX:
@@ -243,13 +244,13 @@ def _options_of(part: Path) -> ImportOptions:
 
 def _parts_of(seed: Path, on_progress: ProgressCallback) -> list[Path]:
     """Return the files and folders to import: first those that define tables, and each group in the order of names."""
-    if seed.is_file():
+    if is_file(seed):
         return [seed]
     ordered = sorted(sorted(seed.iterdir()), key=natural_order)
     entries = [path for path in ordered if not path.name.startswith((".", "~$", "__MACOSX"))]
     option_files = {Path(f"{path}{SUFFIX}") for path in entries}
     entries = [path for path in entries if path not in option_files]
-    parts = [path for path in entries if path.is_dir() or _is_importable(path)]
+    parts = [path for path in entries if is_dir(path) or _is_importable(path)]
     defining = [path for path in parts if _defines_tables(path)]
     if any(path.name in ONE_TABLE for path in entries) and all(path.name in ONE_TABLE for path in defining):
         return [seed]
@@ -268,9 +269,9 @@ def _is_importable(path: Path) -> bool:
 
 def _defines_tables(path: Path) -> bool:
     """Guess from the names and the first bytes whether a part defines a table."""
-    if path.is_dir():
-        return any(each.name in ONE_TABLE or (each.is_file() and _defines_tables(each)) for each in path.iterdir())
-    if not path.is_file():
+    if is_dir(path):
+        return any(each.name in ONE_TABLE or (is_file(each) and _defines_tables(each)) for each in path.iterdir())
+    if not is_file(path):
         return False
     if ARCHIVE.fullmatch(path.name):
         return True

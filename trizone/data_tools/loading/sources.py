@@ -16,6 +16,7 @@ from typing import Final
 
 import msgspec
 
+from trizone.cluster.runtime.file_kinds import is_dir, is_file
 from trizone.cluster.runtime.text_files import FILE_BYTES_MAX, TextError, decode_text, read_limited
 from trizone.data_tools.loading.archives import ARCHIVE
 from trizone.data_tools.loading.options import DIALECTS, ImportReporter
@@ -123,7 +124,7 @@ def _chosen_files(
     path.stat()  # raises OSError if it is missing
     if path.name in (SUMMARY, FILES) or _is_pipeline_manifest(path):
         path = path.parent
-    if not path.is_dir():
+    if not is_dir(path):
         kind = _single_file_format(path, forced)
         return Source(reporter, path.name.partition(".")[0], schema, [(path, kind)])
     files = _files_in(path)
@@ -156,7 +157,7 @@ def _chosen_files(
 
 def _single_file_format(path: Path, forced: Format | None) -> Format:
     """Return the format of a file that is imported by itself. Raises CommandError if it has none."""
-    if not path.is_file():
+    if not is_file(path):
         raise CommandError(f"{path} is not a regular file; save its content to one.")
     kind = forced or _format_of(path) or content_of(path).format
     if kind:
@@ -178,9 +179,9 @@ def _files_in(folder: Path) -> list[Path]:
     files = []
     for path in sorted(folder.iterdir()):
         if not path.name.startswith((".", "~$", "__MACOSX")):
-            if path.is_file():
+            if is_file(path):
                 files.append(path)
-            elif path.is_dir() and not folder.resolve().is_relative_to(path.resolve()):  # a link may form a cycle
+            elif is_dir(path) and not folder.resolve().is_relative_to(path.resolve()):  # a link may form a cycle
                 files += _files_in(path)
     return files
 
@@ -210,7 +211,7 @@ def _add_files(source: Source, files: list[Path], format_of: Callable[[Path], Fo
 
 
 def _is_pipeline_manifest(path: Path) -> bool:
-    is_small = path.name == PIPELINE_MANIFEST and path.is_file() and path.stat().st_size < 16 << 20
+    is_small = path.name == PIPELINE_MANIFEST and is_file(path) and path.stat().st_size < 16 << 20
     return is_small and b'"DynamoDB-export"' in path.read_bytes()
 
 
@@ -221,7 +222,7 @@ def _add_pipeline_export(source: Source, manifests: list[Path], files: list[Path
         raise CommandError(f"There are several exports of Data Pipeline; import one of {folders}.")
     for entry in _read(manifests[0], msgspec.json.Decoder(_PipelineManifest).decode, source.reporter).entries:
         path = manifests[0].parent / PurePosixPath(entry.url).name
-        if path.is_file():
+        if is_file(path):
             source.files.append((path, "DYNAMODB_JSON"))
         elif entry.mandatory:
             raise CommandError(f"The export is incomplete: {path} is missing.")
@@ -238,7 +239,7 @@ def _schema_in(*folders: Path) -> Path | None:
 
 def _is_schema(path: Path, name: str) -> bool:
     """Return whether the file has this name and looks like a schema, in UTF-8 or UTF-16."""
-    is_small = path.name == name and path.is_file() and path.stat().st_size < 1 << 20
+    is_small = path.name == name and is_file(path) and path.stat().st_size < 1 << 20
     return is_small and b"KeySchema" in path.read_bytes().replace(b"\0", b"")
 
 
@@ -255,7 +256,7 @@ def _exports(
     source = Source(reporter, base.name, schema or _schema_in(base_folder, root))
     reached = base.export_time  # the time that the chosen exports cover; empty without a full export
     for path in dict.fromkeys(folder / SCHEMA_FILE for folder in (base_folder, root)):
-        if source.schema is None and path.is_file():
+        if source.schema is None and is_file(path):
             source.reporter.warn(f"{path}: skipped, because it is broken: it has no KeySchema")
     if reached:
         listed = _add_export(source, base_folder / FILES, base_folder / "data", base)
@@ -310,7 +311,7 @@ def _add_export(source: Source, manifest: Path, data: Path, summary: _Summary) -
     for entry, path in zip(entries, paths, strict=True):
         unpacked = path.with_suffix("")  # the user may have decompressed it
         source.counts[path] = source.counts[unpacked] = entry.item_count
-        if path.is_file():
+        if is_file(path):
             with path.open("rb") as file:
                 digest = hashlib.file_digest(file, lambda: hashlib.md5(usedforsecurity=False)).digest()
             if b64encode(digest).decode() == entry.md5_checksum:
@@ -318,7 +319,7 @@ def _add_export(source: Source, manifest: Path, data: Path, summary: _Summary) -
             else:
                 problem = "its checksum differs from the manifest's; if you have edited it, unpack it"
                 source.reporter.warn_incomplete(f"{path}: skipped, because {problem}")
-        elif unpacked.is_file():
+        elif is_file(unpacked):
             source.files.append((unpacked, kind))
         elif entry.item_count:
             raise CommandError(f"The export is incomplete: {path} is missing.")
@@ -334,7 +335,7 @@ def _read[T](path: Path, decode: Callable[[bytes], T], reporter: ImportReporter)
     except (msgspec.DecodeError, TextError, RecursionError) as error:
         raise CommandError(f"The manifest {path} is not valid: {error}.") from None
     checksum = path.with_suffix(".md5")
-    expected = _MD5.match(read_limited(checksum)) if checksum.is_file() else None
+    expected = _MD5.match(read_limited(checksum)) if is_file(checksum) else None
     if expected:
         # Editors and Git change the encoding and the line ends, which does no harm.
         digests = [hashlib.md5(each, usedforsecurity=False).digest() for each in (content, text, text.rstrip())]

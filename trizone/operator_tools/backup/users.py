@@ -18,6 +18,7 @@ from trizone.api.tables.attachments import stream_owner
 from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.clients.admin import raise_for_error
 from trizone.cluster.clients.commands import AdminConnection
+from trizone.cluster.runtime.file_kinds import is_file
 from trizone.cluster.runtime.random_source import SystemRandom
 from trizone.cluster.security.secrets import SecretError, read_keyring
 from trizone.cluster.settings import RouterSettings
@@ -39,7 +40,7 @@ def reencrypted(
 ) -> list[User]:
     """Return the users with their secrets under this cluster's key. `key_file` is the former cluster's."""
     if without_keys or not any(user.keys for user in users):
-        if key_file is not None and not key_file.is_file():
+        if key_file is not None and not is_file(key_file):
             listing.warn(f"there is no key file {key_file}; it is not needed, because no user has an access key")
         return [replace(user, keys=()) for user in users]
     if key_file is None:

@@ -7,6 +7,7 @@ import sys
 from collections.abc import Sequence
 from pathlib import Path
 
+from trizone.cluster.runtime.file_kinds import exists
 from trizone.cluster.runtime.image import IMITATES, IMITATES_SHARED, START_VARIABLE, is_image
 from trizone.errors import CommandError
 from trizone.operator_tools.container.java_command import USAGE, JavaCommand, read_java_command
@@ -86,7 +87,7 @@ def _data_directory(command: JavaCommand) -> Path:
             raise CommandError(f"{problem}; {advice}.")
         _say(f"WARNING: {problem}, so THE TABLES ARE LOST when the container is removed; {advice}.")
         data = SPARE_FOLDER
-    elif SPARE_FOLDER.exists() and not data.exists():  # an earlier start has put the tables there
+    elif exists(SPARE_FOLDER) and not exists(data):  # an earlier start has put the tables there
         _say(f"WARNING: This container began without {data}, so THE TABLES ARE LOST when it is removed; replace it.")
         data = SPARE_FOLDER
     database_files = (file for place in (folder, data.parent) for file in place.glob("*.db"))

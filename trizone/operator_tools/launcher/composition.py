@@ -12,6 +12,7 @@ from typing import Literal, TypeAlias
 from msgspec.structs import asdict, replace
 
 from trizone.cluster.configuration import PREFIX, with_values
+from trizone.cluster.runtime.file_kinds import exists
 from trizone.cluster.settings import (
     AutoAdminSettings,
     ReplicatorSettings,
@@ -212,9 +213,9 @@ def write_settings(directory: DataDirectory, member: ProcessSpec) -> Path:
     head = f"# Written by `trizone up` at every start.\n# trizone {member.record.role} --config {path.name}\n"
     content = head.encode() + format_settings(member.settings)
     if has_secret(asdict(member.settings)):
-        if path.exists() and path.stat().st_mode & 0o077:
+        if exists(path) and path.stat().st_mode & 0o077:
             path.unlink()  # another account may have it open, or own it
         path.touch(0o600)
-    if not path.exists() or path.read_bytes() != content:  # a restart has to work on a full disk
+    if not exists(path) or path.read_bytes() != content:  # a restart has to work on a full disk
         path.write_bytes(content)
     return path

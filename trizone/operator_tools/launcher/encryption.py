@@ -15,6 +15,7 @@ from dataclasses import replace
 from pathlib import Path
 
 from trizone.cluster.encryption.key_file import KeyFileError, create_key_file, read_keys
+from trizone.cluster.runtime.file_kinds import exists
 from trizone.cluster.runtime.random_source import SystemRandom
 from trizone.cluster.settings import Settings
 from trizone.errors import CommandError
@@ -30,7 +31,7 @@ SUFFIX = ".encryption-keys"
 def with_key_file(directory: DataDirectory, cluster: ClusterFile, options: UpOptions) -> ClusterFile:
     """Return `cluster` with its key file or `uses_kms` set, if it is encrypted or is to be. Raises CommandError."""
     named = options.encryption_key_file or options.settings.get(SETTING)
-    root = directory.path.parent if (directory.path.parent / REGIONS_FILE).exists() else directory.path
+    root = directory.path.parent if exists(directory.path.parent / REGIONS_FILE) else directory.path
     if endpoint := options.settings.get("kms_endpoint"):
         if options.encrypt or named:
             raise CommandError("Choose either a key file (--encrypt, --encryption-key-file) or kms_endpoint.")

@@ -15,6 +15,7 @@ from pathlib import Path
 from typing import Final
 
 from trizone.cluster.configuration import PREFIX
+from trizone.cluster.runtime.file_kinds import exists
 from trizone.cluster.runtime.random_source import SystemRandom
 
 TOKEN_FILE: Final = "join-token"
@@ -33,7 +34,7 @@ def tokens(data: Path, settings: Mapping[str, str], *, has_auth: bool, has_regio
         return {}
     found = {"join_token": _token(data)} if has_auth else {}
     # Regions may be started one by one, and with different options. Once one needs a token, all use it.
-    if has_regions and not effective(settings, "regions_token") and (has_auth or (data.parent / TOKEN_FILE).exists()):
+    if has_regions and not effective(settings, "regions_token") and (has_auth or exists(data.parent / TOKEN_FILE)):
         found["regions_token"] = _token(data.parent)
     return found
 

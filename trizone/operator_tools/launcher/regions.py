@@ -17,6 +17,7 @@ from contextlib import ExitStack
 from dataclasses import dataclass, replace
 from pathlib import Path
 
+from trizone.cluster.runtime.file_kinds import exists
 from trizone.errors import CommandError, explaining_os_errors
 from trizone.operator_tools.launcher.composition import RegionPlan
 from trizone.operator_tools.launcher.greeting import announce_ready, regions_greeting
@@ -127,7 +128,7 @@ def _has_one_endpoint(path: Path) -> bool:
 
     It does not in a folder of version 0.5.0 or older, whose clients may have stored their data with any signature.
     """
-    if not (path / REGIONS_FILE).exists():
+    if not exists(path / REGIONS_FILE):
         return not any(path.glob("*/cluster.json"))
     return json.loads((path / REGIONS_FILE).read_bytes()).get("one_endpoint") is True
 
@@ -140,7 +141,7 @@ def region_ports(path: Path, names: Sequence[str], endpoint: int) -> dict[str, R
     path.mkdir(parents=True, exist_ok=True)
     if not any(path.iterdir()):  # another folder may hold the user's own files
         hide_from_git(path)
-    if (path / "cluster.json").exists():
+    if exists(path / "cluster.json"):
         raise CommandError(f"The folder {path} holds a cluster of a single region; name another with --data.")
     with (path / "regions.lock").open("ab") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)  # one launcher at a time chooses ports

@@ -11,6 +11,7 @@ from pathlib import Path
 
 import msgspec
 
+from trizone.cluster.runtime.file_kinds import exists
 from trizone.cluster.security.access import AUTO_ADMIN, OPERATOR, ROUTER, STORAGE_NODE
 from trizone.cluster.settings import RouterSettings
 from trizone.operator_tools.launcher.composition import ProcessSpec
@@ -32,7 +33,7 @@ def make_certificates(folder: Path, cluster_id: str, host: str = HOST) -> None:
         write_pair,
     )
 
-    if not (folder / "ca.pem").exists():
+    if not exists(folder / "ca.pem"):
         write_pair(folder, "ca", new_authority(cluster_id, now()))
     authority, identity = read_authority(folder)
     for role in (ROUTER, STORAGE_NODE, AUTO_ADMIN, OPERATOR):

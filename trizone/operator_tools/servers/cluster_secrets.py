@@ -6,6 +6,7 @@ import os
 from pathlib import Path
 
 from trizone.cluster.ids import cluster_id
+from trizone.cluster.runtime.file_kinds import exists
 from trizone.cluster.runtime.random_source import SystemRandom
 from trizone.cluster.system.files import sync_file
 from trizone.errors import CommandError, explaining_os_errors
@@ -38,13 +39,13 @@ def make_admin(folder: Path) -> None:
     file = folder / "admin.toml"
     key_file = folder / "access-keys.key"
     access_key, secret = random_credentials("TRIZ", random)
-    if not file.exists():
+    if not exists(file):
         write_private(
             file,
             "# A first user, for the routers' setting credentials_file. Make others with `trizone user create`.\n"
             f'[users.admin]\nadmin = true\nkeys = {{ {access_key} = "{secret}" }}\n'.encode(),
         )
-    if not key_file.exists():
+    if not exists(key_file):
         try:
             make_key_file(key_file, random)
         except SecretError as error:

@@ -18,6 +18,7 @@ from typing import Final, NamedTuple
 import msgspec
 
 from trizone.cluster.configuration import read_settings
+from trizone.cluster.runtime.file_kinds import exists, is_file
 from trizone.cluster.security.access import OPERATOR, ROUTER, STORAGE_NODE
 from trizone.cluster.security.certificate_dates import lifetimes_in
 from trizone.cluster.security.expiry import AUTHORITY
@@ -73,12 +74,12 @@ class ServersFolder:
                 return GeneratedFolder(former, layout, self._write(file, layout, servers))
 
     def _former_layout(self) -> ServerLayout:
-        if self._layout_file.exists() or (self._hosts.exists() and (self._root / _LOCK).exists()):
+        if exists(self._layout_file) or (exists(self._hosts) and exists(self._root / _LOCK)):
             try:
                 return msgspec.json.decode(_kept(self._layout_file), type=ServerLayout)
             except msgspec.DecodeError:
                 raise _lost(self._layout_file) from None
-        if self._root.exists() and any(self._root.iterdir()) and not (self._root / _LOCK).exists():
+        if exists(self._root) and any(self._root.iterdir()) and not exists(self._root / _LOCK):
             raise CommandError(f"{self._root} holds other files. Name an empty folder with --directory.")
         return ServerLayout()
 
@@ -96,7 +97,7 @@ class ServersFolder:
         if is_new:
             write_private(self._root / ".gitignore", b"*\n")
             make_admin(self._secrets)
-            if not path.exists():
+            if not exists(path):
                 make_cluster_file(path, file.region)
         try:
             cluster = read_settings(Settings, [str(path)], {})
@@ -104,7 +105,7 @@ class ServersFolder:
             raise CommandError(f"{error} {_lost(path)}") from None
         if cluster.region != file.region:
             raise file.mistake(f"the cluster in {self._root} keeps its region, {cluster.region}", "region")
-        if is_new and not (self._certs / "ca.pem").exists():
+        if is_new and not exists(self._certs / "ca.pem"):
             write_pair(self._certs, "ca", new_authority(cluster.cluster_id, now()))
         if not lifetimes_in(_kept(self._certs / "ca.pem"), AUTHORITY, "ca.pem"):
             raise _lost(self._certs / "ca.pem")
@@ -151,7 +152,7 @@ class ServersFolder:
         """Return a certificate and its key. A new pair is issued unless a whole one has all the `names`."""
         name = f"{host}-{stem}"
         certificate, key = self._certs / f"{name}.pem", self._certs / f"{name}-key.pem"
-        present = read_certificate(certificate) if certificate.exists() else None
+        present = read_certificate(certificate) if exists(certificate) else None
         if present is None or not set(names).issubset(present.hosts) or not has_its_key(present, key):
             authority, cluster_id = read_authority(self._certs)
             hosts = sorted({*names, *(present.hosts if present else ())})  # clients may still use a former endpoint
@@ -197,7 +198,7 @@ def _check_dropped_nodes(
 
 def _update(folder: Path, files: Mapping[str, bytes]) -> bool:
     """Write these files, and delete those that only an earlier run wrote. Return whether anything has changed."""
-    present = {str(path.relative_to(folder)): path for path in folder.rglob("*") if path.is_file()}
+    present = {str(path.relative_to(folder)): path for path in folder.rglob("*") if is_file(path)}
     listed = present["checksums"].read_text(errors="replace").split() if "checksums" in present else []
     for name in present.keys() & {*listed, "checksums"} - files.keys():
         present.pop(name).unlink()
@@ -216,7 +217,7 @@ def _certificate_names(layout: ServerLayout) -> set[str]:
 
 
 def _kept(path: Path) -> bytes:
-    if not (path.exists() and (content := path.read_bytes())):
+    if not (exists(path) and (content := path.read_bytes())):
         raise _lost(path)
     return content
 

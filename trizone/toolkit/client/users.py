@@ -13,6 +13,7 @@ from typing import Any
 from trizone.cluster.catalog.conflict import Conflict
 from trizone.cluster.clients.admin import raise_for_error
 from trizone.cluster.clients.commands import AdminConnection
+from trizone.cluster.runtime.file_kinds import exists
 from trizone.cluster.runtime.random_source import RandomSource, SystemRandom
 from trizone.cluster.security.secrets import Keyring, SecretError, Session, make_key_file, read_keyring, session_token
 from trizone.cluster.settings import RouterSettings
@@ -51,7 +52,7 @@ def key_file_of(settings: RouterSettings, given: Path | None) -> Path:
 def keyring_at(path: Path, random: RandomSource) -> Keyring:
     """Return the keys in the file, which is made if there is none. Raises SetupError."""
     try:
-        if not path.exists():
+        if not exists(path):
             make_key_file(path, random)
         return read_keyring(path)
     except SecretError as error:

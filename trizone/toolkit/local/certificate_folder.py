@@ -19,6 +19,7 @@ from cryptography import x509
 from cryptography.hazmat.primitives import hashes
 from cryptography.hazmat.primitives.serialization import Encoding, load_pem_private_key
 
+from trizone.cluster.runtime.file_kinds import is_file
 from trizone.cluster.runtime.text_files import closest, suggestion
 from trizone.cluster.security.access import DOMAIN
 from trizone.cluster.security.certificate_dates import lifetime_of
@@ -79,7 +80,7 @@ class CertificateRenewal:
 def stored_certificates(folder: Path) -> list[StoredCertificate]:
     """Return the certificates in the folder's .pem files, by name. Raises CommandError if there are none."""
     with explaining_os_errors(f"{folder} cannot be read"):
-        paths = sorted(path for path in folder.iterdir() if path.suffix == ".pem" and path.is_file())
+        paths = sorted(path for path in folder.iterdir() if path.suffix == ".pem" and is_file(path))
     keys = {path.with_name(f"{path.stem}-key.pem") for path in paths}  # which another user may not read
     found = [each for path in paths if path not in keys for each in _read(path)]
     if not found:

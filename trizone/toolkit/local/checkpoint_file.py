@@ -8,6 +8,7 @@ from contextlib import AbstractContextManager
 from pathlib import Path
 from typing import Any
 
+from trizone.cluster.runtime.file_kinds import exists
 from trizone.errors import CommandError, explaining_os_errors
 from trizone.toolkit.local.checkpoint_format import is_other_file
 from trizone.toolkit.local.data_directory import write_json
@@ -43,7 +44,7 @@ class CheckpointFile:
     def read(self) -> bytes | None:
         """Return the file's content, if it exists. Refuse any other kind of file, so that it is not overwritten."""
         with self._reporting():
-            data = self.path.read_bytes() if self.path.exists() else None
+            data = self.path.read_bytes() if exists(self.path) else None
         if data and is_other_file(data):
             raise CommandError(f"{self.path} is not a checkpoint; move it, or name another file with --checkpoint.")
         return data

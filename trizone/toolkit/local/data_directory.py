@@ -22,6 +22,7 @@ from typing import Annotated, Any, Literal, TypeAlias
 import msgspec
 from msgspec import Meta
 
+from trizone.cluster.runtime.file_kinds import exists
 from trizone.cluster.system import processes
 from trizone.cluster.system.files import FINDER_FILE, sync_file
 from trizone.errors import CommandError, NoClusterError, explaining_os_errors
@@ -133,7 +134,7 @@ class DataDirectory:
                 raise CommandError(
                     f"The folder {self} holds several regions; add --regions, or name another with --data."
                 )
-            if foreign_files and not self._cluster_file.exists():
+            if foreign_files and not exists(self._cluster_file):
                 raise CommandError(
                     f"The folder {self} is not empty and holds no Trizone cluster; name another with --data."
                 )
@@ -239,7 +240,7 @@ def clusters_in(path: Path) -> list[DataDirectory]:
     directory = DataDirectory(path)
     if directory.cluster() is not None:
         return [directory]
-    if (path / REGIONS_FILE).exists() and (files := sorted(path.glob("*/cluster.json"))):
+    if exists(path / REGIONS_FILE) and (files := sorted(path.glob("*/cluster.json"))):
         return [DataDirectory(file.parent) for file in files]
     message = f"There is no cluster in {directory}; name its folder with --data, or its port with --port."
     if os.path.isfile(path.parent / "cluster.toml"):

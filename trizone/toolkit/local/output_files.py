@@ -9,6 +9,7 @@ import tempfile
 from contextlib import suppress
 from pathlib import Path
 
+from trizone.cluster.runtime.file_kinds import is_file
 from trizone.cluster.system.files import sync_file
 
 
@@ -22,7 +23,7 @@ def write_output(path: Path, content: bytes, *, replaces: bool) -> None:
     if is_new:
         path.open("xb").close()  # claims the name atomically, or raises FileExistsError
     try:
-        is_regular = path.is_file() and path.parent != Path("/dev")  # /dev/stdout may lead to a regular file
+        is_regular = is_file(path) and path.parent != Path("/dev")  # /dev/stdout may lead to a regular file
         was_replaced = is_regular and _replace(path.resolve(), content)
         if not was_replaced:
             path.write_bytes(content)

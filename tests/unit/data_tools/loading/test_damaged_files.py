@@ -292,6 +292,13 @@ def test_a_zip_with_the_name_of_a_tar_archive_is_read(tmp_path):
     assert imported(tmp_path / "a.tar.gz", PACKED["deflated.zip"]) == (ITEMS, True)
 
 
+def test_a_file_that_cannot_be_examined_is_not_skipped(tmp_path):
+    (tmp_path / "a.json").write_bytes(json_lines(ITEMS))
+    (tmp_path / "b.json").symlink_to("x" * 300)  # fails for root too, unlike a missing permission
+    with pytest.raises(OSError, match=r"b\.json"):
+        imported(tmp_path)
+
+
 def test_a_bzip2_block_that_unpacks_to_wrong_bytes_is_called_damaged(tmp_path):
     data = bz2.compress(tar_of({"a.json": Random(SEED).randbytes(20_000)}, tarfile.GNU_FORMAT))
     assert "it is damaged" in refusal(tmp_path / "a.tar.bz2", flipped(data, 16, 0))  # in the block's start position
