@@ -106,7 +106,7 @@ def test_all_that_the_machine_lacks_is_named(monkeypatch, tmp_path):
     monkeypatch.setattr(os, "geteuid", lambda: 1000)
     monkeypatch.setattr("bench.servers.host.DEVICES", {str(tmp_path / "fuse"): "FUSE"})
     monkeypatch.setenv("PATH", str(tmp_path))
-    with pytest.raises(SystemExit, match=r"needs root, FUSE .*, a C compiler"):
+    with pytest.raises(SystemExit, match=r"needs root, FUSE .*, a compiler of C23"):
         main([])
 
 
