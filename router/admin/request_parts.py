@@ -16,8 +16,6 @@ from functools import cache
 from typing import Any, Final
 
 from trizone.api.members import RequestMember
-from trizone.api.partiql.parse import check_total_tokens, parse
-from trizone.api.partiql.statements import Exists
 from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.monitoring.request_feed import RequestPart
 from trizone.cluster.monitoring.usage_feed import TableAccess
@@ -45,8 +43,10 @@ def parts_of_request(
 ) -> Iterator[RequestPart]:
     """Yield a part for each table, with keys and values only if `values`. A malformed request may raise anything."""
     assert operation.spec.members is not None
-    # Refuse oversized PartiQL before any of it is parsed.
-    check_total_tokens(each["Statement"] for each in body.get("Statements") or body.get("TransactStatements") or ())
+    if statements := body.get("Statements") or body.get("TransactStatements"):
+        from trizone.api.partiql.parse import check_total_tokens  # other requests must not load the parser
+
+        check_total_tokens(each["Statement"] for each in statements)  # before any of them is parsed
     by_table = defaultdict(list)
     for member, action in zip(operation.spec.members(operation.name, body), _actions(body), strict=True):
         by_table[member.table].append((member, action))
@@ -114,6 +114,9 @@ def _compiled(operation: str, verb: str, request: Mapping[str, Any]) -> tuple[st
     if "Execute" not in operation:
         # The remaining verbs, Delete and ConditionCheck, both have the expressions of a DeleteItem.
         return verb, compile_request(_OPERATION_OF.get(verb, "DeleteItem") if verb else operation, request)
+    from trizone.api.partiql.parse import parse
+    from trizone.api.partiql.statements import Exists
+
     parsed = parse(request["Statement"])
     statement = parsed.statement.select if isinstance(parsed.statement, Exists) else parsed.statement
     return type(parsed.statement).__name__, Compiled(

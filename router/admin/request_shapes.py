@@ -13,9 +13,6 @@ from typing import Any, Final, NamedTuple
 from msgspec.structs import astuple
 
 from trizone.api.members import equalities
-from trizone.api.partiql.parse import parse
-from trizone.api.partiql.planning import parts_of, plan_select
-from trizone.api.partiql.statements import Select
 from trizone.dynamo.expressions import tree
 from trizone.dynamo.expressions.compile import Compiled
 from trizone.dynamo.expressions.request import compile_request
@@ -58,13 +55,13 @@ class ReadShape(NamedTuple):
     @property
     def has_range(self) -> bool:
         """Whether the key condition has bounds, rather than only equalities and a prefix."""
-        parts = parts_of(self.key_condition, tree.And)
+        parts = tree.parts_of(self.key_condition, tree.And)
         return any(isinstance(each, tree.Between) or getattr(each, "operator", "=") != "=" for each in parts)
 
     @property
     def filter_equalities(self) -> list[str]:
         """The attributes that the filter fixes."""
-        parts = parts_of(self.filter, tree.And)
+        parts = tree.parts_of(self.filter, tree.And)
         plain = (each for each in parts if isinstance(each, tree.Compare) and not _is_nested(each))
         return sorted({name for each in plain for name, _ in equalities(each, self.values)})
 
@@ -74,6 +71,10 @@ def read_shape(operation: str, body: dict[str, Any], keys: KeySchema) -> ReadSha
     if "Statement" not in body:
         compiled = compile_request(operation, body)
         return ReadShape(compiled.key_condition, compiled.filter, compiled.values)
+    from trizone.api.partiql.parse import parse
+    from trizone.api.partiql.planning import plan_select
+    from trizone.api.partiql.statements import Select
+
     parsed = parse(body["Statement"])
     assert isinstance(parsed.statement, Select)
     reading = plan_select(parsed.statement, values := parsed.fill(body.get("Parameters")), keys)
@@ -115,7 +116,7 @@ def _text(node: tree.Node, value: _SlotText = None, *, is_inner: bool = False) -
         case tree.Path(steps):
             return str(steps[0])[:NAME_LENGTH_MAX] + "".join(_step(each, is_exact=bool(value)) for each in steps[1:])
         case tree.And() | tree.Or():
-            parts = dict.fromkeys(text(each, is_inner=True) for each in parts_of(node, type(node)))
+            parts = dict.fromkeys(text(each, is_inner=True) for each in tree.parts_of(node, type(node)))
             joined = (" and " if isinstance(node, tree.And) else " or ").join(parts)
             return f"({joined})" if is_inner and len(parts) > 1 else joined
         case tree.Not(condition):

@@ -11,7 +11,7 @@ from collections.abc import Sequence
 from itertools import islice, product
 from typing import NamedTuple
 
-from trizone.api.partiql.planning import equated, is_range_of, parts_of
+from trizone.api.partiql.planning import equated, is_range_of
 from trizone.dynamo.expressions import tree
 from trizone.dynamo.table import KeySchema
 from trizone.dynamo.values import AttributeValue
@@ -45,14 +45,14 @@ def _split(node: tree.Condition, values: Sequence[AttributeValue], keys: KeySche
     """Return the reads for a condition. Recurses once per level of brackets, which the parser has limited."""
     if isinstance(node, tree.And):
         reads = [KeyRead()]
-        reads_of_parts = (_split(each, values, keys) for each in parts_of(node, tree.And))
+        reads_of_parts = (_split(each, values, keys) for each in tree.parts_of(node, tree.And))
         for part in sorted(reads_of_parts, key=len):
             # One read without a partition key forces a scan. Put those first, so that `_PRODUCT_MAX` cannot hide it.
             part.sort(key=lambda read: bool(read.partition))
             reads = [_both(*pair, values) for pair in islice(product(reads, part), _PRODUCT_MAX)]
         return reads
     if isinstance(node, tree.Or):
-        reads = [read for each in parts_of(node, tree.Or) for read in _split(each, values, keys)]
+        reads = [read for each in tree.parts_of(node, tree.Or) for read in _split(each, values, keys)]
         return reads if any(read.partition or read.sort for read in reads) else [KeyRead(has_filter=True)]
     if tree.attributes_of(node).isdisjoint(keys.attributes):
         return [KeyRead(has_filter=True)]

@@ -6,7 +6,7 @@ A condition refers to each value by its *slot*, an index into the request's `val
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from functools import cmp_to_key
 
 import msgspec
@@ -49,7 +49,7 @@ def item_key(
     where: tree.Condition | None, values: Sequence[AttributeValue], keys: KeySchema
 ) -> tuple[Item, tree.Condition | None] | None:
     """Split `where` into a complete key and the remaining condition; None if it does not give a complete key."""
-    rest = list(parts_of(where, tree.And))
+    rest = list(tree.parts_of(where, tree.And))
     key: Item = {}
     for name in keys.attributes:
         if (operand := _take_equated(rest, name)) is None:
@@ -82,8 +82,8 @@ def _read_by_key(where: tree.Condition, values: Sequence[AttributeValue], keys: 
             conjunction_of([*_equalities(keys, each), *branch.range]) for each in _distinct(branch.hashes, values)
         ]
         return ReadPlan(_conditions(ranges), conjunction_of(branch.rest), keyed_filter=True)
-    for node in parts_of(where, tree.And):
-        branches = [_branch(part, keys) for part in parts_of(node, tree.Or)] if isinstance(node, tree.Or) else []
+    for node in tree.parts_of(where, tree.And):
+        branches = [_branch(part, keys) for part in tree.parts_of(node, tree.Or)] if isinstance(node, tree.Or) else []
         found = [branch for branch in branches if branch is not None]
         if found and len(found) == len(branches):
             return ReadPlan(_union(found, values, keys), where)
@@ -92,7 +92,7 @@ def _read_by_key(where: tree.Condition, values: Sequence[AttributeValue], keys: 
 
 def _branch(condition: tree.Condition, keys: KeySchema) -> Branch | None:
     """Split the condition into a key condition and the rest. Return None unless it gives a whole partition key."""
-    rest = list(parts_of(condition, tree.And))
+    rest = list(tree.parts_of(condition, tree.And))
     equal: list[tree.Operand] = []
     for name in keys.hash:
         if (operand := _take_equated(rest, name)) is None:
@@ -187,7 +187,7 @@ def sorted_by_partition_key(
     """Sort the ranges by their values of one partition key attribute."""
 
     def value(condition: tree.Condition) -> AttributeValue:
-        operand = next(filter(None, (equated(node, by.attribute) for node in parts_of(condition, tree.And))))
+        operand = next(filter(None, (equated(node, by.attribute) for node in tree.parts_of(condition, tree.And))))
         return values[operand.slot]
 
     def compared(left: tree.Condition, right: tree.Condition) -> int:
@@ -197,17 +197,6 @@ def sorted_by_partition_key(
 
 
 # --- splitting and joining conditions ---
-
-
-def parts_of(condition: tree.Condition | None, kind: type[tree.And | tree.Or]) -> Iterator[tree.Condition]:
-    """Yield the conditions that AND or OR joins, in the order written."""
-    waiting = [] if condition is None else [condition]
-    while waiting:
-        node = waiting.pop()
-        if isinstance(node, kind):
-            waiting += [node.right, node.left]
-        else:
-            yield node
 
 
 def conjunction_of(conditions: Sequence[tree.Condition]) -> tree.Condition | None:

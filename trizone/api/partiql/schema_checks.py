@@ -10,7 +10,7 @@ from collections.abc import Set as AbstractSet
 from itertools import product
 
 from trizone.api.partiql.key_reads import key_reads
-from trizone.api.partiql.planning import conjunction_of, equated, item_key, parts_of
+from trizone.api.partiql.planning import conjunction_of, equated, item_key
 from trizone.api.partiql.statements import Select
 from trizone.dynamo.errors import validation
 from trizone.dynamo.expressions import tree
@@ -41,7 +41,7 @@ def check_key_types(key: Item, table: Table) -> None:
 
 def mistyped_key(key_condition: tree.Condition, values: Sequence[AttributeValue], table: Table) -> Item:
     """Return the first key attribute that the condition compares with a value of another type, with that value."""
-    for node in parts_of(key_condition, tree.And):
+    for node in tree.parts_of(key_condition, tree.And):
         (name,) = tree.attributes_of(node)
         for leaf in tree.leaves_of(node):
             if isinstance(leaf, tree.Value) and table.attribute_types[name] not in values[leaf.slot]:
@@ -65,7 +65,7 @@ def check_key_paths(where: tree.Condition | None, keys: KeySchema, rules: Abstra
 def check_one_value_per_key(where: tree.Condition | None, values: Sequence[AttributeValue], keys: KeySchema) -> None:
     """Refuse the WHERE clause of an UPDATE or DELETE that gives a key attribute two different values."""
     key: Item = {}
-    for node, name in product(parts_of(where, tree.And), keys.attributes):
+    for node, name in product(tree.parts_of(where, tree.And), keys.attributes):
         value = equated(node, name)
         if value is None:
             continue

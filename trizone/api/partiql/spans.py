@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Sequence
 from typing import TypeAlias
 
-from trizone.api.partiql.planning import equated, is_range_of, parts_of
+from trizone.api.partiql.planning import equated, is_range_of
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.expressions import tree
 from trizone.dynamo.table import KeySchema
@@ -26,7 +26,7 @@ class Spans:
         self._keys = keys
         self._bounds = bounds
         self._whole = bounds(key_condition)
-        self._partition_key = next(parts_of(key_condition, tree.And))  # the planner puts its equality first
+        self._partition_key = next(tree.parts_of(key_condition, tree.And))  # the planner puts its equality first
 
     def matching(self, condition: tree.Condition | None) -> list[Span]:
         """Return disjoint spans in ascending order that hold every row that meets the condition, and perhaps others."""
@@ -35,11 +35,11 @@ class Spans:
                 return [self._whole]
             case tree.And():
                 spans = [self._whole]
-                for part in parts_of(condition, tree.And):
+                for part in tree.parts_of(condition, tree.And):
                     spans = _intersection(spans, self.matching(part))
                 return spans
             case tree.Or():
-                return _union(map(self.matching, parts_of(condition, tree.Or)))
+                return _union(map(self.matching, tree.parts_of(condition, tree.Or)))
             case tree.In(operand, choices):
                 return _union(self.matching(tree.Compare("=", operand, choice)) for choice in choices)
         return _intersection([self._whole], [self._of_comparison(condition)])

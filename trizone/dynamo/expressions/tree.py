@@ -7,7 +7,7 @@ to storage node as msgpack (`encode`, `decode_condition`, `decode_update`, `deco
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from functools import lru_cache
 from typing import Literal, TypeAlias
 
@@ -202,6 +202,17 @@ def balanced[Term](join: Callable[[Term, Term], Term], terms: Sequence[Term]) ->
         return terms[0]
     middle = len(terms) // 2
     return join(balanced(join, terms[:middle]), balanced(join, terms[middle:]))
+
+
+def parts_of(condition: Condition | None, kind: type[And | Or]) -> Iterator[Condition]:
+    """Yield the conditions that AND or OR joins, in the order written."""
+    waiting = [] if condition is None else [condition]
+    while waiting:
+        node = waiting.pop()
+        if isinstance(node, kind):
+            waiting += [node.right, node.left]
+        else:
+            yield node
 
 
 def attributes_of(*trees: object) -> set[str]:

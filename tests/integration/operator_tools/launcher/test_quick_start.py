@@ -32,6 +32,7 @@ def test_first(trizone_client):
     trizone_client.put_item(TableName=table, Item=key, ConditionExpression="attribute_not_exists(id)")
     trizone_client.describe_table(TableName=table)
     assert trizone_client.scan(TableName=table)["Count"] == 1
+    import trizone.router.admin.request_parts  # as after a slow request
     loaders = {name: type(getattr(module, "__loader__", None)).__name__ for name, module in sys.modules.items()}
     pathlib.Path("loaders.json").write_text(json.dumps(loaders))
     assert trizone_client.execute_statement(Statement=f'SELECT * FROM "{table}"')["Items"] == [key]
