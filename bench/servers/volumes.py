@@ -16,6 +16,7 @@ BLOCK_BYTES = 4096
 READAHEAD_SECTORS = 256
 """128 KB, the default of Linux."""
 MNT_DETACH = 2
+MFD_CLOEXEC = 1
 COUNTERS = ("reads", "read_bytes", "writes", "written_bytes", "late_ns")
 
 
@@ -47,10 +48,10 @@ def volume(host: IsolatedHost, image: Path, folder: Path, *, changes_in_memory: 
     served = folder.with_suffix(".volume")
     served.touch()
     with ExitStack() as stack:
-        control = os.memfd_create("control")
+        control = _memory_file("control")
         os.ftruncate(control, mmap.PAGESIZE)
         shared = VolumeControl.from_buffer(mmap.mmap(control, mmap.PAGESIZE))
-        changes = os.memfd_create("changes") if changes_in_memory else tempfile.mkstemp(dir=folder.parent)[0]
+        changes = _memory_file("changes") if changes_in_memory else tempfile.mkstemp(dir=folder.parent)[0]
         fuse = os.open("/dev/fuse", os.O_RDWR | os.O_NONBLOCK)
         options = b"fd=%d,rootmode=100000,user_id=0,group_id=0" % fuse
         require(LIBC.mount(b"volume", bytes(served), b"fuse", 0, options), "mount a file with FUSE")
@@ -61,6 +62,13 @@ def volume(host: IsolatedHost, image: Path, folder: Path, *, changes_in_memory: 
             yield shared
         finally:
             shared.iops = 0  # unmounting writes all dirty pages
+
+
+def _memory_file(name: str) -> int:
+    """Return the descriptor of a new file in memory. Pythons that were built for an old glibc lack this call."""
+    descriptor: int = LIBC.memfd_create(name.encode(), MFD_CLOEXEC)
+    require(descriptor < 0, "create a file in memory")
+    return descriptor
 
 
 @contextmanager
