@@ -17,7 +17,7 @@ from tests.support.launching import version_at
 from tests.support.waiting import eventually_async
 from trizone.cluster.features import SUPPORTED_LEVEL
 
-RELEASES = ("49acb17", "288832b", "81e4d903", "9000b285", "edb68f94", "94c48c3d")
+RELEASES = ("49acb17", "288832b", "81e4d903", "9000b285", "edb68f94", "94c48c3d", "edc96e61")
 COMMITS = [*RELEASES[:-1], pytest.param(os.environ.get("UPGRADE_FROM", RELEASES[-1]), id="latest")]
 REGIONS = ("--regions", "eu-west-1,us-east-1", "--routers", "1")
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(900)]

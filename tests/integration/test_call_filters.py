@@ -23,6 +23,7 @@ from trizone.cluster.system import call_filter
 
 ITEMS = {str(number): Random(number).randbytes(20_000) for number in range(100)}
 RELEASES = ("49acb17", "288832b", "81e4d903", "9000b285", "edb68f94", "94c48c3d")
+"""Those whose unit forbids `mincore`."""
 
 
 @contextmanager
@@ -130,7 +131,7 @@ def test_no_process_is_started_without_a_filter(monkeypatch):
 
 
 @pytest.mark.parametrize("release", RELEASES)
-def test_the_released_unit_stands_for_every_release(release):
+def test_the_released_unit_stands_for_every_release_up_to_0_6_0(release):
     def restrictions(unit):
         return re.findall(r"(?m)^[A-Z].*", unit.partition("\n[Service]")[2])
 

@@ -71,7 +71,7 @@ def test_installing_the_last_releases_chart(tmp_path):
     namespace = KubernetesNamespace(NAME, f"{NAME}-router-0")
     namespace.create()
     namespace.add_archive()
-    install(chart=released_chart(tmp_path / "chart"))
+    install(chart=released_chart("edc96e61", tmp_path / "chart"))
     namespace.wait_until_healthy()
     start_client(namespace)
     give_credentials(namespace, https_secret(namespace)["ca.crt"])

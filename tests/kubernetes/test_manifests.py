@@ -44,7 +44,7 @@ def upgrade(namespace, manifests):
 
 def test_the_last_releases_manifests_work_and_todays_serve_through_restarts_and_scaling(tmp_path):
     namespace = KubernetesNamespace("trizone", "deployment/trizone-router")
-    version_at("94c48c3d", tmp_path / "release")
+    version_at("edc96e61", tmp_path / "release")
     install(namespace, configured(tmp_path / "release" / MANIFESTS, tmp_path / "old"), tmp_path / "secret")
     start_client(namespace)
     give_credentials(namespace)

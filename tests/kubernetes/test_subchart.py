@@ -72,10 +72,11 @@ def test_an_alias_runs_restarts_and_backs_up_under_another_user_id(tmp_path):
     namespace.delete()
 
 
-def test_a_subchart_of_the_last_release_keeps_its_name_and_can_change_its_user_id(tmp_path):
+def test_a_subchart_of_0_6_0_keeps_its_name_and_can_change_its_user_id(tmp_path):
     namespace = KubernetesNamespace("trizone-subchart", "shop-router-0")
     namespace.create()
-    old = parent_chart(tmp_path / "old", {"db": values()}, [{"alias": "db"}], chart=released_chart(tmp_path / "chart"))
+    chart = released_chart("94c48c3d", tmp_path / "chart")
+    old = parent_chart(tmp_path / "old", {"db": values()}, [{"alias": "db"}], chart=chart)
     namespace.helm("install", "shop", old, *WAIT)
     endpoint = connect(namespace, "shop")
     volumes, secrets = uids(namespace.objects("pvc")), namespace.secrets()

@@ -8,7 +8,7 @@ from pathlib import Path
 stored = import_module("tests.released.81e4d903.check_stored")
 run_command = stored.base.run_command
 
-LAST_RELEASE = "94c48c3d"
+LAST_RELEASE = "edc96e61"
 RECORDED = {
     path.parent.name: json.loads(lzma.decompress(path.read_bytes()))
     for path in sorted(Path(__file__).parent.glob("*/interface.json.xz"))

@@ -89,7 +89,7 @@ def test_json_metrics_routes_and_operations_are_kept(regions, tmp_path):
 def test_the_json_of_designs_is_kept(command):
     words = [TRIZONE, *command.split(), "--json", *DESIGNS[command]]
     shown = json.loads(subprocess.run(words, stdout=subprocess.PIPE, env=stored.base.environment()).stdout)
-    for release in ("81e4d903", "9000b285", "edb68f94", "94c48c3d"):
+    for release in ("81e4d903", "9000b285", "edb68f94", "94c48c3d", "edc96e61"):
         assert not list(differences(RECORDED[release]["JSON"][command], live.members([shown]), release, "JSON"))
 
 
@@ -110,5 +110,5 @@ def test_the_status_of_a_troubled_cluster_is_kept(name, tmp_path):
         cluster.client(live.HOME).create_table(TableName="things", BillingMode="PAY_PER_REQUEST", **live.SCHEMA)
         with TROUBLES[name](Faults(cluster.endpoints[live.HOME])):
             entries = eventually(lambda: live.shown(cluster, "status").get(name.split()[0]), timeout=live.TIMEOUT_S)
-    for release in ("edb68f94", "94c48c3d"):
+    for release in ("edb68f94", "94c48c3d", "edc96e61"):
         assert not list(differences(RECORDED[release]["JSON"][name], live.members([entries]), release, "JSON", name))

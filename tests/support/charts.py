@@ -1,4 +1,4 @@
-"""Renders the Helm chart of today and of 0.6.0, alone or in a parent chart."""
+"""Renders the Helm chart of today and of earlier releases, alone or in a parent chart."""
 
 import json
 import shutil
@@ -20,9 +20,9 @@ spec:
 """
 
 
-def released_chart(folder):
-    """Unpack the chart of 0.6.0 into a new folder, and return that. Skips the test where the history is missing."""
-    command = ["git", "-C", ROOT, "archive", f"94c48c3d:{CHART.relative_to(ROOT)}"]
+def released_chart(commit, folder):
+    """Unpack a release's chart into a new folder, and return that. Skips the test where the history is missing."""
+    command = ["git", "-C", ROOT, "archive", f"{commit}:{CHART.relative_to(ROOT)}"]
     archive = HAS_GIT and subprocess.run(command, capture_output=True, check=False)
     if not archive or archive.returncode:
         pytest.skip("needs earlier releases: use a git clone with its whole history")

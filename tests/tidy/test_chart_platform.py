@@ -61,7 +61,7 @@ def identity(objects):
 
 @pytest.fixture(scope="module")
 def old_chart(tmp_path_factory):
-    return released_chart(tmp_path_factory.mktemp("released") / "trizone")
+    return released_chart("94c48c3d", tmp_path_factory.mktemp("released") / "trizone")
 
 
 @pytest.fixture(scope="module")

@@ -16,7 +16,7 @@ from trizone.cluster.features import SUPPORTED_LEVEL
 from trizone.cluster.security.access import AUTO_ADMIN, REPLICATOR, STORAGE_NODE
 from trizone.cluster.settings import Settings
 
-VERSION: Final = "0.7.0.dev0"
+VERSION: Final = "0.8.0.dev0"
 """The version of the running code. During a rolling upgrade, the package's metadata already names the next version."""
 METHODS: Final[Mapping[str, str]] = {
     STORAGE_NODE: "Node/Describe",

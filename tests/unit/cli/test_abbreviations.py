@@ -20,7 +20,7 @@ def commands(command, name="trizone"):
                 yield from commands(child, f"{name} {word}")
 
 
-@pytest.mark.parametrize("release", ["49acb17", "288832b", "81e4d903", "9000b285", "edb68f94", "94c48c3d"])
+@pytest.mark.parametrize("release", ["49acb17", "288832b", "81e4d903", "9000b285", "edb68f94", "94c48c3d", "edc96e61"])
 def test_released_abbreviations_keep_their_meaning(release):
     released = json.loads(lzma.decompress((RELEASED / release / "interface.json.xz").read_bytes()))["commands"]
     today, broken = dict(commands(parser())), []
