@@ -8,6 +8,8 @@ import os
 import pytest
 from hypothesis import HealthCheck, settings
 
+from tests.support.programs import require
+
 pytest_plugins = ["tests.tiers.plugin", "tests.support.unforeseen"]
 
 os.environ["AWS_EC2_METADATA_DISABLED"] = "true"
@@ -21,6 +23,12 @@ def pytest_configure(config: pytest.Config) -> None:
     settings.register_profile("all", deadline=None, derandomize=is_fixed, suppress_health_check=[HealthCheck.too_slow])
     settings.register_profile("quick", settings.get_profile("all"), max_examples=25)
     settings.load_profile("all")
+
+
+def pytest_runtest_setup(item: pytest.Item) -> None:
+    """Skip a test that lacks a program. This comes after pytest's own `skipif`, and before the test's fixtures."""
+    for marker in item.iter_markers("needs"):
+        require(*marker.args)
 
 
 def pytest_collection_finish() -> None:

@@ -1,9 +1,8 @@
-"""dynamodb-admin: its pages in headless Chromium. Arguments: the endpoint, and the folder of its packages."""
+"""dynamodb-admin: its pages in the browser that CHROMIUM names. Arguments: the endpoint, and its packages' folder."""
 
 from __future__ import annotations
 
 import os
-import shutil
 import socket
 import subprocess
 import sys
@@ -13,7 +12,6 @@ from pathlib import Path
 
 import boto3
 
-BROWSERS = ("chromium", "chromium-browser", "google-chrome")
 TABLE = "admin-pages"
 
 
@@ -58,10 +56,7 @@ def check_pages(browser: str, base: str) -> None:
 
 def main(url: str, folder: Path) -> None:
     """Make a table, start the program, look at its pages."""
-    browser = next(filter(None, map(shutil.which, BROWSERS)), None)
-    if browser is None:
-        print("no Chromium on this machine")
-        sys.exit(77)
+    browser = os.environ["CHROMIUM"]
     index = {"IndexName": "byG", "KeySchema": [{"AttributeName": "g", "KeyType": "HASH"}]}
     definition = {
         "TableName": TABLE,

@@ -15,10 +15,10 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from tests.support.packaging import UV
+from tests.support.programs import path_of, problem
 
 HOME = Path(os.environ.get("TRIZONE_CLIENTS") or Path.home() / ".cache" / "trizone-clients")
 SCRIPTS = Path(__file__).resolve().parent
-LEFT_OUT = 77  # the exit code of a program that cannot run on this machine, as automake has it
 INSTALL_SECONDS_MAX = 600
 RUN_SECONDS_MAX = 600
 
@@ -32,6 +32,7 @@ class Client:
     python: tuple[str, ...] = ()
     node: tuple[str, ...] = ()
     conda: tuple[str, ...] = ()
+    needs_browser: bool = False
 
 
 CLIENTS = (
@@ -47,7 +48,7 @@ CLIENTS = (
     Client("langchain", "langchain_store.py", python=("langchain-aws",)),
     Client("langgraph", "langgraph_store.py", python=("langgraph-checkpoint-aws",)),
     Client("haystack", "haystack_store.py", python=("dynamodb-haystack",)),
-    Client("dynamodb-admin", "dynamodb_admin.py", node=("dynamodb-admin",)),
+    Client("dynamodb-admin", "dynamodb_admin.py", node=("dynamodb-admin",), needs_browser=True),
 )
 OPENTOFU = Client("opentofu", "opentofu.sh", conda=("opentofu", "terraform-provider-aws"))
 
@@ -81,13 +82,13 @@ def _prepare(client: Client, folder: Path) -> None:
         except NotHereError:  # uv knows nothing of a mirror in pip's settings
             install([sys.executable, "-m", "pip", *python, "install", "-q", *client.python], folder)
     if client.node:
-        if shutil.which("npm") is None:
-            raise NotHereError("npm is not installed (Debian: npm)")
+        if lacking := problem("npm"):
+            raise NotHereError(lacking)
         (folder / "package.json").write_text('{"private": true}')
         install(["npm", "install", "--no-audit", "--no-fund", "--silent", *client.node], folder)
     if client.conda:
-        if shutil.which("micromamba") is None:
-            raise NotHereError("micromamba is not on the PATH")
+        if lacking := problem("micromamba"):
+            raise NotHereError(lacking)
         install(
             ["micromamba", "create", "-qy", "-p", str(folder / "conda"), "-c", "conda-forge", *client.conda], folder
         )
@@ -119,6 +120,8 @@ def run(client: Client, url: str) -> str:
     prepare(client, folder)
     path = f"{folder / 'bin'}{os.pathsep}{os.environ['PATH']}"
     environment = {name: value for name, value in os.environ.items() if not name.startswith("AWS_")}
+    if client.needs_browser:
+        environment["CHROMIUM"] = path_of("chromium")
     done = subprocess.run(
         command(client, folder, url),
         cwd=folder,
@@ -128,6 +131,4 @@ def run(client: Client, url: str) -> str:
         timeout=RUN_SECONDS_MAX,
         check=False,
     )
-    if done.returncode == LEFT_OUT:
-        raise NotHereError(done.stdout.strip())
     return "" if done.returncode == 0 else done.stdout + done.stderr

@@ -9,25 +9,12 @@ import shutil
 import subprocess
 from pathlib import Path
 
-import pytest
-
 from tests.clients.environments import HOME, INSTALL_SECONDS_MAX, SCRIPTS
 from tests.support.doc_commands import blocks, page
+from tests.support.programs import require
 
 CLIENTS_PAGE, RECIPES_PAGE = "docs/using/clients.md", "docs/using/recipes-java-go.md"
 _JVM_OPTIONS = "-Xmx512m -XX:TieredStopAtLevel=1"  # a small heap and the quick compiler: clusters share the cores
-_REMEDIES = {
-    "javac": "Java 25 or later is not installed (conda-forge: openjdk)",
-    "mvn": "Maven 3.10 or later is not installed (see maven.apache.org)",
-    "go": "Go 1.27 or later is not installed (conda-forge: go)",
-}
-
-
-def require(*programs: str) -> None:
-    """Skip the test, with the remedy, unless these programs are installed."""
-    for program in programs:
-        if shutil.which(program) is None:
-            pytest.skip(_REMEDIES[program])
 
 
 def environment(key: str = "any", secret: str = "any", **more: str) -> dict[str, str]:

@@ -10,10 +10,11 @@ import pytest
 
 from tests.clients.environments import INSTALL_SECONDS_MAX, RUN_SECONDS_MAX
 from tests.clients.manual import secured_cluster, shell
-from tests.clients.projects import CLIENTS_PAGE, RECIPES_PAGE, java_files, require, write_files
+from tests.clients.projects import CLIENTS_PAGE, RECIPES_PAGE, java_files, write_files
 from tests.support.doc_commands import blocks, page
 from tests.support.endpoint import n, new_table, s
 from tests.support.launching import pids_of
+from tests.support.programs import require
 from tests.support.waiting import eventually
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(INSTALL_SECONDS_MAX + RUN_SECONDS_MAX)]

@@ -21,6 +21,7 @@ from botocore.exceptions import BotoCoreError, ClientError
 
 from tests.compose.engine import Project, docker
 from tests.compose.ledger import TABLE, Ledger, connect, create
+from tests.support.programs import needs
 from tests.support.waiting import eventually
 from trizone.cluster.net.grpc_transport import GrpcTransport
 from trizone.cluster.net.transport import TransportError
@@ -29,6 +30,7 @@ pytestmark = [
     pytest.mark.skipif(
         "DOCKER_HOST" not in os.environ, reason="as root, run tools/system-packages full; make test-compose"
     ),
+    needs("docker"),
     pytest.mark.timeout(300),
 ]
 

@@ -9,6 +9,7 @@ import pytest
 
 from tests.compose.engine import Project, docker
 from tests.support.drills import DrillCommand, fetch, printed_address
+from tests.support.programs import needs
 from tests.support.waiting import eventually
 from tools.drill.containers import ContainerDeployment
 
@@ -16,6 +17,7 @@ pytestmark = [
     pytest.mark.skipif(
         "DOCKER_HOST" not in os.environ, reason="as root, run tools/system-packages full; make test-compose"
     ),
+    needs("docker"),
     pytest.mark.slow,
     pytest.mark.timeout(1200),
 ]

@@ -16,12 +16,14 @@ from botocore.exceptions import ClientError
 from tests.compose.engine import ROOT, Project, docker
 from tests.compose.ledger import TABLE, connect, create
 from tests.support.doc_commands import blocks, page
+from tests.support.programs import needs
 from tests.support.waiting import eventually
 
 pytestmark = [
     pytest.mark.skipif(
         "DOCKER_HOST" not in os.environ, reason="as root, run tools/system-packages full; make test-compose"
     ),
+    needs("docker"),
     pytest.mark.timeout(400),
 ]
 SETUPS = Path(__file__).parent / "migrated"

@@ -12,12 +12,14 @@ from botocore.exceptions import ClientError
 from tests.compose.engine import docker
 from tests.compose.ledger import TABLE, connect, create
 from tests.support.launching import finished
+from tests.support.programs import needs
 from tests.support.waiting import eventually
 
 pytestmark = [
     pytest.mark.skipif(
         "DOCKER_HOST" not in os.environ, reason="as root, run tools/system-packages full; make test-compose"
     ),
+    needs("docker"),
     pytest.mark.timeout(400),
 ]
 ENDPOINT = "http://127.0.0.1:8010"

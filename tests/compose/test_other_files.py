@@ -14,6 +14,7 @@ from botocore.exceptions import BotoCoreError, ClientError
 
 from tests.compose.engine import Project, docker
 from tests.compose.ledger import TABLE, connect, create
+from tests.support.programs import needs
 from tests.support.waiting import eventually
 from trizone.__main__ import main
 
@@ -21,6 +22,7 @@ pytestmark = [
     pytest.mark.skipif(
         "DOCKER_HOST" not in os.environ, reason="as root, run tools/system-packages full; make test-compose"
     ),
+    needs("docker"),
     pytest.mark.slow,
     pytest.mark.timeout(300),
 ]

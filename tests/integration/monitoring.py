@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import contextlib
 import json
-import shutil
 import socket
 import subprocess
 import threading
@@ -19,10 +18,10 @@ import boto3
 from botocore.config import Config
 
 from tests.support.launching import status_of
+from tests.support.programs import path_of
 from tests.support.waiting import eventually
 from trizone.toolkit.local.ports import HOST
 
-PROMETHEUS = shutil.which("prometheus")
 RULES = Path(__file__).parents[2] / "deploy" / "prometheus" / "trizone.rules.yml"
 SCRAPE_S = 2
 TABLE = "orders"
@@ -66,9 +65,8 @@ def scraping(folder: Path, targets: dict[str, list[str]]) -> Iterator[str]:
 @contextmanager
 def running_prometheus(*arguments: str) -> Iterator[str]:
     """The address of a Prometheus that is ready."""
-    assert PROMETHEUS is not None
     address = f"{HOST}:{_free_port()}"
-    command = [PROMETHEUS, *arguments, f"--web.listen-address={address}"]
+    command = [path_of("prometheus"), *arguments, f"--web.listen-address={address}"]
     process = subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
     try:
         eventually(lambda: _answers(address))

@@ -5,7 +5,6 @@ from __future__ import annotations
 import json
 import os
 import re
-import shutil
 import subprocess
 from operator import itemgetter
 from pathlib import Path
@@ -13,22 +12,21 @@ from pathlib import Path
 import pytest
 import yaml
 
+from tests.support.programs import needs
+
 ROOT = Path(__file__).parents[2]
 RULES = ROOT / "deploy" / "prometheus" / "trizone.rules.yml"
 TESTS = RULES.parent / "tests" / "trizone.yml"
-PROMTOOL = shutil.which("promtool")
 ALERTS = re.findall(r"- alert: (\w+)", RULES.read_text())
 
 RECORDED, *GROUPS = yaml.load(RULES.read_text(), yaml.CSafeLoader)["groups"]
 CASES = yaml.load(TESTS.read_text(), yaml.CSafeLoader)
-needs_promtool = pytest.mark.skipif(PROMTOOL is None, reason="Prometheus is not installed (Debian: prometheus)")
 
 
 def run(tests: Path) -> subprocess.CompletedProcess[str]:
-    assert PROMTOOL is not None
     environment = {**os.environ, "GOGC": "400"}  # less garbage collection
     return subprocess.run(
-        [PROMTOOL, "test", "rules", tests.name], cwd=tests.parent, capture_output=True, text=True, env=environment
+        ["promtool", "test", "rules", tests.name], cwd=tests.parent, capture_output=True, text=True, env=environment
     )
 
 
@@ -44,14 +42,14 @@ def run_only(alerts, folder):
 
 
 @pytest.mark.extended
-@needs_promtool
+@needs("promtool")
 @pytest.mark.parametrize("group", GROUPS, ids=itemgetter("name"))
 def test_each_alert_fires_and_stays_silent(group, tmp_path):
     done = run_only(group["rules"], tmp_path)
     assert done.returncode == 0, done.stdout + done.stderr
 
 
-@needs_promtool
+@needs("promtool")
 @pytest.mark.slow
 @pytest.mark.parametrize("name", ["trizone.yml", "incidents.yml"])
 def test_the_files_of_rule_tests_pass_as_they_are(name: str) -> None:
@@ -59,14 +57,14 @@ def test_the_files_of_rule_tests_pass_as_they_are(name: str) -> None:
     assert done.returncode == 0, done.stdout + done.stderr
 
 
-@needs_promtool
+@needs("promtool")
 @pytest.mark.parametrize("name", ["prometheus.yml", "servers.yml"])
 def test_prometheus_accepts_the_configuration(name: str) -> None:
-    done = subprocess.run([PROMTOOL, "check", "config", RULES.with_name(name)], capture_output=True, text=True)
+    done = subprocess.run(["promtool", "check", "config", RULES.with_name(name)], capture_output=True, text=True)
     assert done.returncode == 0, done.stdout + done.stderr
 
 
-@needs_promtool
+@needs("promtool")
 @pytest.mark.extended_once
 @pytest.mark.parametrize("rule", [rule for group in GROUPS for rule in group["rules"]], ids=itemgetter("alert"))
 def test_an_alert_that_never_or_always_fires_is_found(rule, tmp_path):

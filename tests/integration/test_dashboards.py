@@ -16,7 +16,6 @@ import pytest
 from tests.integration.cache.client import CallError, Client
 from tests.integration.faults.programs import create_table
 from tests.integration.monitoring import (
-    PROMETHEUS,
     TABLE,
     client_of,
     load,
@@ -27,6 +26,7 @@ from tests.integration.monitoring import (
 )
 from tests.support.invoke_server import InvokeServer
 from tests.support.launching import finished, running, status_of
+from tests.support.programs import needs
 from tests.support.waiting import eventually
 from tools.dashboards.model import UNKNOWN
 from tools.dashboards.viewer import DashboardViewer, PanelSeries
@@ -70,7 +70,7 @@ async def fail_a_call_of_the_cache(data: Path) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.skipif(PROMETHEUS is None, reason="Prometheus is not installed (Debian: prometheus)")
+@needs("prometheus")
 @pytest.mark.timeout(240)
 def test_every_panel_has_data(tmp_path: Path) -> None:
     data = tmp_path / "cluster"

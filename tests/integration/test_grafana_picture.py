@@ -4,12 +4,13 @@ import json
 
 import pytest
 
-from bench.harness.browser import CHROMIUM, chromium
+from bench.harness.browser import chromium
+from tests.support.programs import needs
 from tools.grafana_picture import OVERVIEW, check_panels
 
 pytestmark = [
     pytest.mark.slow,
-    pytest.mark.skipif(CHROMIUM is None, reason="Chromium is not installed (Debian: chromium)"),
+    needs("chromium"),
 ]
 
 

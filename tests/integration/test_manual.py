@@ -11,6 +11,7 @@ import pytest
 
 from tests.support.doc_commands import blocks, documented, lines, page
 from tests.support.launching import isolated
+from tests.support.programs import needs
 from tests.support.samples.stacks import table, template
 
 pytestmark = pytest.mark.timeout(300)
@@ -89,7 +90,7 @@ def test_users_and_policies(tmp_path):
 
 
 @pytest.mark.slow
-@pytest.mark.skipif(shutil.which("aws") is None, reason="the AWS CLI is not installed (Debian: awscli)")
+@needs("aws")
 def test_global_tables(tmp_path):
     script = blocks(page("docs/using/global-tables.md"), "sh")
     assert '"RegionName": "eu-west-1"' in run(tmp_path, CREDENTIALS, *script, "trizone stop")

@@ -11,8 +11,9 @@ from contextlib import contextmanager
 
 import pytest
 
-from tests.integration.monitoring import PROMETHEUS, TABLE, client_of, discover, load, make_table, scraping, targets_of
+from tests.integration.monitoring import TABLE, client_of, discover, load, make_table, scraping, targets_of
 from tests.support.launching import pids_of, running, status_of
+from tests.support.programs import needs
 from tests.support.waiting import eventually
 from tools.dashboards.__main__ import FOLDER
 from tools.dashboards.viewer import DashboardViewer
@@ -21,7 +22,7 @@ from trizone.faults import Faults
 pytestmark = [
     pytest.mark.slow,
     pytest.mark.timeout(400),
-    pytest.mark.skipif(PROMETHEUS is None, reason="Prometheus is not installed (Debian: prometheus)"),
+    needs("prometheus"),
 ]
 
 OVERVIEW = json.loads((FOLDER / "trizone-overview.json").read_text())

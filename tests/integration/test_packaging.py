@@ -2,7 +2,6 @@
 
 import os
 import shlex
-import shutil
 import sys
 import sysconfig
 import venv
@@ -12,6 +11,7 @@ from pathlib import Path
 import pytest
 
 from tests.support.packaging import PROJECT, PYTHONS, UV, built_from, copy_sources, run
+from tests.support.programs import require
 from tests.support.sources import PACKAGES, ROOT
 
 FOLDERS = ["dynamo", "cluster", *(name for name in PACKAGES if name != "trizone")]
@@ -62,8 +62,7 @@ def build(form, source):
 
 
 def git_url(source):
-    if not shutil.which("git"):
-        pytest.skip("Install git to test an installation from a git URL.")
+    require("git")
     for step in ("init", "add .", "-c user.name=test -c user.email=test@example.com commit --no-gpg-sign -m test"):
         run("git", *step.split(), cwd=source)
     return f"git+{source.as_uri()}"

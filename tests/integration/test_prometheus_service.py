@@ -9,14 +9,15 @@ from pathlib import Path
 import pytest
 import yaml
 
-from tests.integration.monitoring import PROMETHEUS, running_prometheus
+from tests.integration.monitoring import running_prometheus
+from tests.support.programs import needs
 from tests.support.waiting import eventually
 from tools.drill.deployment import REGIONS
 from tools.drill.project import DEPLOY, DrillProject
 
 pytestmark = [
     pytest.mark.extended,
-    pytest.mark.skipif(PROMETHEUS is None, reason="Prometheus is not installed (Debian: prometheus)"),
+    needs("prometheus"),
 ]
 RUNBOOK = "https://docs.example.com/runbook?a=1&b=2"
 

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import os
 import re
-import shutil
 import subprocess
 from collections.abc import Iterator
 from pathlib import Path
@@ -14,6 +13,7 @@ import pytest
 
 from tests.support.doc_commands import blocks, page
 from tests.support.launching import isolated
+from tests.support.programs import needs
 from trizone import Cluster
 
 PAGES = ("README.md", "docs/using/getting-started.md")
@@ -40,7 +40,7 @@ def test_python(cluster: Cluster) -> None:
     assert item["Item"]["name"] == "Ada"
 
 
-@pytest.mark.skipif(shutil.which("aws") is None, reason="the AWS CLI is not installed (Debian: awscli)")
+@needs("aws")
 def test_aws_cli(cluster: Cluster) -> None:
     script = (snippet("sh", "export AWS") + snippet("sh", "aws dynamodb")).replace(ENDPOINT, cluster.endpoint)
     environment = {name: value for name, value in os.environ.items() if not name.startswith("AWS_")}

@@ -8,7 +8,6 @@ import ctypes.util
 import errno
 import os
 import re
-import shutil
 import subprocess
 import sys
 from pathlib import Path
@@ -24,10 +23,13 @@ _KILL, _ERRNO, _ALLOW = 0x80000000, 0x00050000, 0x7FFF0000
 
 def under_filter(unit):
     """Return the words that precede a command. Skips the test where something is missing."""
-    import pytest  # the script itself starts sooner without it
+    import pytest  # the script itself starts sooner without these
 
-    if not (shutil.which("systemd-analyze") and ctypes.util.find_library("seccomp")):
-        pytest.skip("needs systemd's lists of system calls, and libseccomp (Debian: systemd)")
+    from tests.support import programs
+
+    programs.require("systemd-analyze")
+    if not ctypes.util.find_library("seccomp"):
+        pytest.skip("libseccomp is not installed (Debian: libseccomp2)")
     return sys.executable, "-I", "-S", __file__, str(UNITS[unit])
 
 

@@ -7,6 +7,7 @@ import subprocess
 import pytest
 import yaml
 
+from tests.support.programs import path_of
 from tests.support.sources import HAS_GIT, ROOT
 
 CHART = ROOT / "deploy/helm/trizone"
@@ -46,10 +47,7 @@ def parent_chart(folder, values, dependencies=({},), *, chart=CHART, has_service
 
 def run_helm(chart, values, *words):
     """Run Helm on a chart with some values, and without any cluster. Skips the test where Helm is missing."""
-    program = shutil.which("helm") or shutil.which("helm", path=ROOT / ".venv/kubernetes-helm/bin")
-    if not program:
-        pytest.skip("helm is not installed (tools/conda-program kubernetes-helm helm)")
-    command = [program, *words, chart, "--values=-", "--kubeconfig=/dev/null", "--kube-version=1.30.0"]
+    command = [path_of("helm"), *words, chart, "--values=-", "--kubeconfig=/dev/null", "--kube-version=1.30.0"]
     return subprocess.run(command, input=json.dumps(values), capture_output=True, text=True, check=False)
 
 

@@ -7,7 +7,6 @@ import json
 import os
 import re
 import shlex
-import shutil
 import subprocess
 import sys
 import urllib.request
@@ -29,8 +28,10 @@ class DrillCommand:
     def make(self, target: str, *options: str) -> str:
         """Return the output. It installs nothing."""
         stamps = ["--old-file=.venv/.ready-for-console", "--old-file=.venv/.ready-to-run"]
-        command = [str(shutil.which("make")), *stamps, target, f"ARGS={shlex.join([*self._options, *options])}"]
-        ended = subprocess.run(command, cwd=ROOT, env=self._environment, capture_output=True, text=True, check=False)
+        command = ["make", *stamps, target, f"ARGS={shlex.join([*self._options, *options])}"]
+        command.append(f"PATH={self._environment['PATH']}")  # only for the recipe, since make may not be on it
+        variables = self._environment | {"PATH": os.environ["PATH"]}
+        ended = subprocess.run(command, cwd=ROOT, env=variables, capture_output=True, text=True, check=False)
         print(ended.stdout, ended.stderr)
         assert ended.returncode == 0
         return ended.stdout + ended.stderr

@@ -5,7 +5,6 @@ from __future__ import annotations
 import json
 import os
 import re
-import shutil
 import subprocess
 import sys
 from contextlib import asynccontextmanager, contextmanager
@@ -14,6 +13,7 @@ from dataclasses import replace
 import pytest
 
 from tests.support.launching import Up, trizone_command
+from tests.support.programs import path_of
 from tests.support.waiting import eventually
 from trizone.dynamo.triggers.batches import NotCalled, Record, RecordBatch, Returned
 from trizone.dynamo.triggers.mappings import EventSourceMapping
@@ -22,7 +22,6 @@ from trizone.testing.handlers.process_sink import ProcessSink
 
 MAPPING = EventSourceMapping("id", "table/orders/stream/1", "arn:aws:lambda:eu-west-1:1:function:count")
 ACCESS = ClusterAccess("http://127.0.0.1:8123", "eu-west-1")
-needs_node = pytest.mark.skipif(shutil.which("node") is None, reason="Node.js is not installed (Debian: nodejs)")
 
 
 class Running:
@@ -135,8 +134,8 @@ def handler(event, context):
 
 
 def is_gone(pid):
-    state = subprocess.run(["ps", "-o", "stat=", "-p", str(pid)], capture_output=True, text=True).stdout.strip()
-    return state[:1] in ("", "Z")
+    shown = subprocess.run([path_of("ps"), "-o", "stat=", "-p", str(pid)], capture_output=True, text=True)
+    return shown.stdout.strip()[:1] in ("", "Z")
 
 
 async def check_python(folder, interpreter):

@@ -6,7 +6,6 @@ import io
 import json
 import os
 import queue
-import shutil
 import signal
 import subprocess
 import sys
@@ -19,6 +18,7 @@ from typing import Any
 
 import pytest
 
+from tests.support.programs import require
 from tests.support.sources import HAS_GIT, ROOT
 from trizone.__main__ import main
 
@@ -132,9 +132,9 @@ def running(*arguments: str, command: Sequence[str] | None = None) -> Iterator[U
 def isolated(script, folder, timeout=280):
     """Run a shell script with a network, mounts and processes of its own."""
     unshare = ["unshare", "--net", "--mount", "--pid", "--kill-child", "--mount-proc"]
-    tools = all(map(shutil.which, ("unshare", "ip", "setpriv")))
-    if not tools or subprocess.run([*unshare, "true"], capture_output=True).returncode:
-        pytest.skip("needs namespaces: run as root on Linux, with iproute2 and util-linux")
+    require("unshare", "ip", "setpriv")
+    if subprocess.run([*unshare, "true"], capture_output=True).returncode:
+        pytest.skip("needs namespaces: run as root")
     script = f'trizone() {{ "$PYTHON" -m trizone "$@"; }}; ip link set lo up; {script}'
     environment = {"PATH": os.environ["PATH"], "PYTHON": sys.executable, "XDG_CONFIG_HOME": str(folder)}
     command = [*unshare, "sh", "-ec", script]

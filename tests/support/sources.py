@@ -5,18 +5,19 @@ from __future__ import annotations
 import ast
 import os
 import re
-import shutil
 import subprocess
 from collections.abc import Iterator
 from fnmatch import translate
 from functools import cache
 from pathlib import Path
 
+from tests.support.programs import problem
+
 ROOT = Path(__file__).resolve().parents[2]
 PACKAGES = ("router", "storagenode", "autoadmin", "trizone")
 """The top-level folders of the source."""
 GENERATED = "trizone/cluster/wire/"
-HAS_GIT = (ROOT / ".git").exists() and shutil.which("git") is not None
+HAS_GIT = (ROOT / ".git").exists() and not problem("git")
 
 
 @cache

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import re
-import shutil
 import subprocess
 import sys
 import tomllib
@@ -14,6 +13,7 @@ import kubernetes_validate
 import pytest
 import yaml
 
+from tests.support.programs import needs
 from tests.support.sources import ROOT
 from trizone.cluster.configuration import read_settings
 from trizone.cluster.settings import AutoAdminSettings, RouterSettings, Settings, StorageNodeSettings
@@ -134,9 +134,7 @@ def test_the_image_is_built_by_old_engines_too() -> None:
     assert {f"!{path}" for path in (*folders, *copied)} <= set(ignored)
 
 
-@pytest.mark.skipif(
-    shutil.which("systemd-analyze") is None, reason="systemd-analyze is not installed (Debian: systemd)"
-)
+@needs("systemd-analyze")
 def test_systemd_takes_the_unit(tmp_path: Path) -> None:
     unit = (ROOT / "deploy" / "systemd" / "trizone@.service").read_text()
     # It looks whether the program and the user are there.

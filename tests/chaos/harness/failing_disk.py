@@ -2,11 +2,10 @@
 
 from __future__ import annotations
 
-import shutil
 import subprocess
 from pathlib import Path
 
-import pytest
+from tests.support.programs import require
 
 SOURCE = Path(__file__).with_suffix(".c")
 
@@ -21,8 +20,7 @@ class FailingDisk:
 
     def compile(self) -> None:
         """Make the library. Skips the test where there is no compiler."""
-        if shutil.which("gcc") is None:
-            pytest.skip("gcc is not installed (Debian: gcc)")
+        require("gcc")
         options = ["-std=c23", "-Wall", "-Wextra", "-Werror", "-O1", "-shared", "-fPIC"]
         command = ["gcc", *options, "-o", str(self._library), str(SOURCE), "-ldl"]
         subprocess.run(command, check=True)

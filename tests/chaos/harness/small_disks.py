@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 import os
-import shutil
 import subprocess
 from contextlib import contextmanager, suppress
 from pathlib import Path
 
 import pytest
+
+from tests.support.programs import require
 
 MKFS = {"ext4": ["-q", "-m", "0", "-b", "4096"], "xfs": ["-q"], "btrfs": ["-q"]}
 
@@ -35,9 +36,9 @@ class SmallDisks:
         if kind == "tmpfs":
             self.run("mount", "-t", "tmpfs", "-o", f"size={megabytes}m", "none", folder)
             return
-        known = kind in Path("/proc/filesystems").read_text().split()
-        if not (known and shutil.which(f"mkfs.{kind}") and Path("/dev/loop-control").exists()):
-            pytest.skip(f"needs {kind} in the kernel, mkfs.{kind} and loop devices")
+        require(f"mkfs.{kind}")
+        if kind not in Path("/proc/filesystems").read_text().split() or not Path("/dev/loop-control").exists():
+            pytest.skip(f"needs {kind} in the kernel, and loop devices")
         self.run("truncate", f"--size={megabytes}M", self.image(folder))
         self.run(f"mkfs.{kind}", *MKFS[kind], self.image(folder))
         self.run("mount", "-o", "loop", self.image(folder), folder)
@@ -57,8 +58,7 @@ class SmallDisks:
 
 @contextmanager
 def small_disks(images):
-    if not (shutil.which("unshare") and shutil.which("nsenter")):
-        pytest.skip("needs unshare and nsenter")
+    require("unshare", "nsenter")
     command = ["unshare", "--mount", "sh", "-c", "echo ready && exec cat"]
     try:
         with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as holder:

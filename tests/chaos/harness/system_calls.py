@@ -8,10 +8,11 @@ from __future__ import annotations
 
 import asyncio
 import re
-import shutil
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from pathlib import Path
+
+from tests.support.programs import problem
 
 WRITES = ("write", "writev", "pwrite64", "sendto", "sendmsg", "fdatasync", "fsync")
 _LINE = re.compile(r"(?P<thread>\d+) +(?P<at>\d+\.\d+) (?P<text>.*)")
@@ -80,12 +81,12 @@ class Tracer:
 
     async def attach(self) -> str:
         """Begin to trace; an empty text, or why it cannot be done."""
-        if (strace := shutil.which("strace")) is None:
-            return "it is not installed (Debian: strace)"
+        if lacking := problem("strace"):
+            return lacking
         traced = ",".join(WRITES)
         options = ["-f", "-ttt", "-T", "-s", "65536", "-e", f"trace={traced}", "-o", str(self._output)]
         self._process = await asyncio.create_subprocess_exec(
-            strace, *options, "-p", str(self._pid), stdout=asyncio.subprocess.PIPE, stderr=asyncio.subprocess.STDOUT
+            "strace", *options, "-p", str(self._pid), stdout=asyncio.subprocess.PIPE, stderr=asyncio.subprocess.STDOUT
         )
         assert self._process.stdout is not None
         said = (await self._process.stdout.readline()).decode().strip()

@@ -11,7 +11,6 @@ from __future__ import annotations
 import ctypes
 import os
 import re
-import shutil
 import subprocess
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
@@ -19,6 +18,8 @@ from itertools import combinations
 from pathlib import Path
 
 import pytest
+
+from tests.support.programs import problem, require
 
 PREFIX = "trizone-chaos-"
 HUB_ADDRESS = "10.77.0.1"
@@ -38,15 +39,14 @@ table {table} {{
 
 def require_zones() -> None:
     """Skip where a test cannot have a network of its own."""
-    if missing := [tool for tool in ("ip", "nft", "nsenter") if shutil.which(tool) is None]:
-        pytest.skip(f"{missing[0]} is missing (Debian: iproute2, nftables, util-linux): no links can be cut")
+    require("ip", "nft", "nsenter", "unshare")
     if os.geteuid() or not _works("ip link add name bridge type bridge && nft list ruleset"):
         pytest.skip("no network namespace can be made (root is needed): no links can be cut")
 
 
 def require_delay() -> None:
     """Skip where packets cannot be delayed."""
-    if not _works(_NETEM) and not (shutil.which("wirefilter") and _works("ip tuntap add tap mode tap")):
+    if not _works(_NETEM) and (problem("wirefilter") or not _works("ip tuntap add tap mode tap")):
         pytest.skip("packets cannot be delayed: that needs netem, or tap devices and wirefilter (Debian: vde2)")
 
 

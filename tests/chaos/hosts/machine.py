@@ -6,10 +6,9 @@ import shutil
 import subprocess
 from pathlib import Path
 
-import pytest
-
 from tests.chaos.harness.zones import require_zones
 from tests.chaos.hosts.debian import WHEELS, root_file_system
+from tests.support.programs import require
 from tests.support.waiting import eventually
 
 _CGROUPS = Path("/sys/fs/cgroup")
@@ -33,11 +32,7 @@ _VARIABLES = (
 def require_machines():
     """Skip where something is missing."""
     require_zones()
-    for tool, package in {"systemd-nspawn": "systemd-container", "mmdebstrap": "mmdebstrap"}.items():
-        if not shutil.which(tool):
-            pytest.skip(f"{tool} is not on the PATH (Debian: {package})")
-    if not shutil.which("micromamba"):
-        pytest.skip("micromamba is not on the PATH")
+    require("systemd-nspawn", "mmdebstrap", "micromamba")
 
 
 class Machine:

@@ -8,7 +8,6 @@ from __future__ import annotations
 import asyncio
 import json
 import re
-import shutil
 import statistics
 import subprocess
 import time
@@ -29,6 +28,7 @@ from tests.chaos.hosts.servers import ADMINS, INSTALL, NODES, SECRETS, SPARE, ZO
 from tests.chaos.hosts.site import DELAY_MS, ENDPOINT, block, booted, release
 from tests.simulation.checkers.restores import BOUND_S, recovery_request
 from tests.support.doc_commands import lines, page
+from tests.support.programs import require
 from tests.support.seaweed import KEY, SECRET, Seaweed
 from tests.support.sources import ROOT
 from tests.support.waiting import eventually_async
@@ -51,9 +51,7 @@ def old(tmp_path: Path) -> Path:
 
 @pytest.fixture
 def servers(old: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Servers]:  # noqa: ARG001
-    for tool, source in {"weed": "tools/seaweed", "ping": "Debian: iputils-ping"}.items():
-        if not shutil.which(tool):
-            pytest.skip(f"{tool} is not on the PATH ({source})")
+    require("weed", "ping")
     with booted(tmp_path, monkeypatch, ZONE) as (network, machines):
         yield Servers(tmp_path, network, machines)
 

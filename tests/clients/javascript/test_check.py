@@ -8,6 +8,7 @@ import pytest
 
 from tests.clients.environments import HOME, INSTALL_SECONDS_MAX, RUN_SECONDS_MAX, Client, NotHereError, prepare
 from tests.support.checked.running import HERE, check, marked
+from tests.support.programs import path_of
 from tests.support.sources import ROOT
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(INSTALL_SECONDS_MAX + RUN_SECONDS_MAX)]
@@ -155,7 +156,7 @@ def test_turborepo_runs_every_package_in_every_rerun(folder, options, other_scri
 
 
 def test_requests_without_the_hook_get_a_warning(folder):
-    checked = check_command(folder, REPLACING, shutil.which("node"), "node_modules/.bin/jest", project=MODULES)
+    checked = check_command(folder, REPLACING, path_of("node"), "node_modules/.bin/jest", project=MODULES)
     assert "Warning: 3 requests have no known caller" in checked.output
     assert "replaces NODE_OPTIONS" in checked.output
     assert {kind for _, _, kind in checked.findings()} == {"lost-reply"}

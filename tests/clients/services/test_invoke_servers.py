@@ -1,7 +1,6 @@
 """Mappings call real Python and Node functions on a real server with Lambda's Invoke API."""
 
 import io
-import shutil
 import zipfile
 from contextlib import ExitStack, closing
 
@@ -10,6 +9,7 @@ import pytest
 
 from tests.clients.environments import INSTALL_SECONDS_MAX, NotHereError
 from tests.clients.servers import ministack
+from tests.support.programs import require
 from tests.support.waiting import eventually
 from trizone import Cluster
 from trizone.toolkit.client.mappings import MappingClient
@@ -69,8 +69,8 @@ def deploy(url, name, runtime, file, source, seen):
     ids=["python", "node"],
 )
 def test_a_function_gets_what_waited_for_it_and_its_errors_count(url, tmp_path, name, qualifier, runtime, file, source):
-    if name == "node" and shutil.which("node") is None:
-        pytest.skip("Node.js is not installed (Debian: nodejs)")
+    if name == "node":
+        require("node")
     with (
         Cluster(settings={"lambda_endpoint": url}) as cluster,
         closing(RouterClient(parse_endpoint(cluster.endpoint))) as router,

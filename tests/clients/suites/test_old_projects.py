@@ -1,7 +1,6 @@
 """Projects that cannot install Trizone, old versions of pytest, and the tools that drop variables."""
 
 import json
-import shutil
 import subprocess
 import sys
 
@@ -10,6 +9,7 @@ import pytest
 from tests.clients.environments import HOME, Client, NotHereError, install, prepare
 from tests.support.checked.running import check, marked
 from tests.support.packaging import UV
+from tests.support.programs import path_of
 from tests.support.suites.running import run_python, run_suite
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(900)]
@@ -121,7 +121,7 @@ def node_project(tmp_path):
 
 @pytest.mark.parametrize("through_turbo", [False, True])
 def test_the_sdk_v2_gets_the_endpoint_and_no_profile(node_project, through_turbo):
-    npm = subprocess.check_output([shutil.which("npm"), "--version"], text=True).strip()
+    npm = subprocess.check_output([path_of("npm"), "--version"], text=True).strip()
     package = {"name": "shop", "packageManager": f"npm@{npm}", "scripts": {"test": "node main.cjs"}}
     (node_project / "package.json").write_text(json.dumps(package))
     (node_project / "turbo.json").write_text('{"tasks": {"test": {"cache": false}}}')

@@ -1,7 +1,6 @@
 """Over real connections, the writes of clients that have gone do not replace later, acknowledged ones."""
 
 import json
-import shutil
 import socket
 import struct
 import subprocess
@@ -13,6 +12,7 @@ from urllib.parse import urlsplit
 import pytest
 from botocore import xform_name
 
+from tests.support.programs import needs
 from tests.support.sources import ROOT
 from tests.support.waiting import eventually
 from tests.support.writes import ITEM_WRITES
@@ -115,7 +115,7 @@ def balancer_of_compose(endpoint, folder):
                 process.terminate()
 
 
-@pytest.mark.skipif(not shutil.which("haproxy"), reason="haproxy is not installed (Debian: haproxy)")
+@needs("haproxy")
 def test_the_balancer_of_compose_serves_a_half_closed_client_and_passes_a_close_on(tmp_path):
     with Cluster(lazy_partitions=False) as cluster, balancer_of_compose(cluster.endpoint, tmp_path) as endpoint:
         create(cluster.client())

@@ -6,7 +6,6 @@ import contextlib
 import json
 import os
 import random
-import shutil
 import signal
 import threading
 import time
@@ -16,6 +15,7 @@ import pytest
 
 from tests.simulation.checkers.restores import BOUND_S, WriteHistory, recovery_request, table_request
 from tests.support.launching import finished, pids_of, running, status_of
+from tests.support.programs import needs
 from tests.support.seaweed import Seaweed
 from tests.support.waiting import eventually
 from trizone.dynamo.errors import ApiError
@@ -110,7 +110,7 @@ def test_twenty_moments_around_a_split_and_the_death_of_a_leader(tmp_path):
         assert load.differences([before, (split["started"], split["ended"]), between, death, after]) == []
 
 
-@pytest.mark.skipif(not shutil.which("weed"), reason="needs SeaweedFS: run tools/seaweed")
+@needs("weed")
 def test_moments_around_the_death_of_the_s3_server(tmp_path):
     with Seaweed(tmp_path) as server:
         server.client.create_bucket(Bucket="vault")

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-import shutil
 import time
 
 import pytest
 
 from tests.integration.backups.transfers import ended, items, lines, new_table, start_import
 from tests.support.object_stores import check_contract
+from tests.support.programs import needs
 from tests.support.seaweed import Seaweed
 from trizone import Cluster
 from trizone.cluster.objects.storage import ConfiguredStorage
@@ -17,7 +17,7 @@ from trizone.cluster.settings import Settings
 
 pytestmark = [
     pytest.mark.slow,
-    pytest.mark.skipif(not shutil.which("weed"), reason="needs SeaweedFS: run tools/seaweed"),
+    needs("weed"),
 ]
 
 

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import json
-import shutil
 import signal
 import sys
 import uuid
@@ -36,6 +35,7 @@ from bench.harness.results import Results
 from bench.lag import row
 from bench.peers import INDEXED, beside_etcd, compare, running
 from bench.transactions import TRANSACTIONS
+from tests.support.programs import path_of
 
 pytestmark = pytest.mark.extended
 
@@ -144,7 +144,7 @@ async def test_the_grpc_client_delivers_every_message_and_counts_errors() -> Non
 @pytest.fixture
 def etcd_program(monkeypatch: pytest.MonkeyPatch) -> str:
     """The etcd that the benchmarks have built, or else any other, since a build takes minutes."""
-    found = etcd.installed_program() or shutil.which("etcd") or pytest.skip("put etcd on the PATH")
+    found = etcd.installed_program() or path_of("etcd")
     monkeypatch.setattr("bench.peers.program", lambda: found)
     monkeypatch.setattr(requests, "ITEMS", 20)
     return found

@@ -15,12 +15,14 @@ from bench.servers import report
 from bench.servers.__main__ import main
 from bench.servers.host import missing
 from bench.servers.options import GROUPS
+from tests.support.programs import require
 from tests.support.sources import ROOT
 
 
 @pytest.fixture(scope="module")
 def kept(tmp_path_factory):
     """The folder of the loaded data, on a machine that can run the benchmark."""
+    require("unshare", "gcc")
     if missing() or subprocess.run(["unshare", "--mount", "--net", "true"], check=False).returncode:
         pytest.skip("it needs root, namespaces, FUSE, loop devices and a compiler")
     return tmp_path_factory.mktemp("kept")

@@ -5,15 +5,15 @@ import contextlib
 import pytest
 from playwright.sync_api import expect
 
-from bench.harness.browser import CHROMIUM, chromium
+from bench.harness.browser import chromium
+from tests.support.programs import require
 from trizone.toolkit.client.router_client import RouterClient
 from trizone.toolkit.client.target import parse_endpoint
 
 
 @pytest.fixture(scope="module")  # Playwright's event loop must end before any asynchronous test
 def browser():
-    if CHROMIUM is None:
-        pytest.skip("Chromium is not installed (Debian: chromium)")
+    require("chromium")
     expect.set_options(timeout=30_000)
     with chromium() as started:
         yield started

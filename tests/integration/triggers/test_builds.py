@@ -9,13 +9,13 @@ import pytest
 from tests.support.handlers import (
     handler_in,
     has_printed,
-    needs_node,
     put,
     sam_function,
     sam_template,
     stack_run,
     write_files,
 )
+from tests.support.programs import needs
 from trizone.errors import SetupError
 from trizone.testing.handlers.definition import Handler
 from trizone.testing.handlers.failure import posted_error
@@ -84,7 +84,7 @@ def test_esbuild_is_found_in_a_workspace(tmp_path, place):
     assert find_esbuild(tmp_path / "services/orders") == tmp_path / f"node_modules/{place}esbuild"
 
 
-@needs_node
+@needs("node")
 async def test_javascript_that_cannot_be_bundled_runs_as_it_is(tmp_path):
     files = {
         "app.js": "exports.handler = async () => 1",
@@ -95,7 +95,7 @@ async def test_javascript_that_cannot_be_bundled_runs_as_it_is(tmp_path):
         assert (await run.result(), "no loader" in run.lines[0]) == (1, True)
 
 
-@needs_node
+@needs("node")
 @pytest.mark.slow
 def test_the_output_of_sam_build_runs(trizone_cluster, tmp_path):
     metadata = {"BuildMethod": "esbuild", "BuildProperties": {"EntryPoints": ["lib/app.ts"]}}
@@ -109,7 +109,7 @@ def test_the_output_of_sam_build_runs(trizone_cluster, tmp_path):
         has_printed(run, "| built 1")
 
 
-@needs_node
+@needs("node")
 @pytest.mark.slow
 def test_a_queues_mapping_is_not_reported_as_a_missing_trigger(trizone_cluster, tmp_path):
     properties = {"FunctionName": {"Ref": "Watch"}, "EventSourceArn": {"Fn::GetAtt": ["Jobs", "Arn"]}}
@@ -130,7 +130,7 @@ def test_a_missing_sdk_is_to_be_installed_beside_the_nearest_package_json(tmp_pa
     assert error.details[-1].endswith(f"--prefix {tmp_path}/app aws-sdk")
 
 
-@needs_node
+@needs("node")
 @pytest.mark.slow
 def test_a_build_is_named_and_outdated_by_shared_code_outside_its_folder(trizone_cluster, tmp_path):
     function = sam_function("nodejs22.x", {"BuildMethod": "esbuild"}, CodeUri="src")

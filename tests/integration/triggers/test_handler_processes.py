@@ -13,8 +13,8 @@ from tests.support.handlers import (
     check_python,
     handler_in,
     is_gone,
-    needs_node,
 )
+from tests.support.programs import needs
 from tests.support.waiting import eventually
 from trizone.dynamo.triggers.batches import NotCalled, Raised
 from trizone.errors import SetupError
@@ -96,7 +96,7 @@ def handler(*_):
 
 
 @pytest.mark.rotating_repeats
-@needs_node
+@needs("node")
 @pytest.mark.parametrize(
     ("file", "name", "source"),
     [
@@ -133,7 +133,7 @@ async def test_a_handler_may_replace_the_http_client(tmp_path):
 
 
 @pytest.mark.rotating
-@needs_node
+@needs("node")
 async def test_errors_of_node_handlers(tmp_path):
     async with handler_in(tmp_path, {"app.js": "exports.handler = (e, c, done) => eval(e.Records[0].code)"}) as run:
         assert await run.result("console.log('seen')") is None
@@ -192,7 +192,7 @@ async def test_an_error_with_a_lone_surrogate_is_readable(tmp_path):
         assert (await run.call()).error == "ValueError: \\ud800"
 
 
-@needs_node
+@needs("node")
 async def test_the_sdk_v2_gets_the_endpoint_beside_the_functions_own_node_options(tmp_path):
     files = {
         "region_config.js": "exports.configureEndpoint = (service) => (service.config.endpoint = 'of AWS');",

@@ -14,13 +14,13 @@ from tests.support.handlers import (
     EVALUATES,
     handler_in,
     has_printed,
-    needs_node,
     running,
     sam_function,
     sam_template,
     stack_run,
     write_files,
 )
+from tests.support.programs import needs
 from trizone.errors import SetupError
 from trizone.testing.handlers import layers
 from trizone.testing.handlers.definition import Handler, find_handler
@@ -69,7 +69,7 @@ async def test_a_layer_for_another_python_hides_no_installed_package(tmp_path, s
         assert await run.result("(locale := __import__('locale')).setlocale(locale.LC_ALL, '')")
 
 
-@pytest.mark.parametrize("file", ["app.py", pytest.param("app.js", marks=needs_node)])
+@pytest.mark.parametrize("file", ["app.py", pytest.param("app.js", marks=needs("node"))])
 async def test_a_layer_hides_nothing_that_only_the_machine_has(tmp_path, file):
     if (path := next(iter(await asyncio.to_thread(glob.glob, "/opt/*/*")), None)) is None:
         pytest.skip("This machine has nothing in /opt.")
@@ -82,7 +82,7 @@ async def test_a_layer_hides_nothing_that_only_the_machine_has(tmp_path, file):
         assert await run.result() == [True, path]
 
 
-@needs_node
+@needs("node")
 @pytest.mark.parametrize("kind", ["cjs", "mjs"])
 async def test_node_layers(tmp_path, kind):
     packages = {"nodejs/node_modules/a/index.js": "exports.n = 1", "nodejs/node_modules/b/index.js": "exports.n = 0"}
@@ -103,7 +103,7 @@ async def test_node_layers(tmp_path, kind):
         assert await run.result() == [1, 2, 3, "7", "stamped"]
 
 
-@needs_node
+@needs("node")
 @pytest.mark.parametrize("name", ["wrapper.handler", "/opt/nodejs/node_modules/wrapper/index.handler"])
 async def test_the_handler_itself_may_be_in_a_layer(tmp_path, name):
     found = layers_of(tmp_path, {"nodejs/node_modules/wrapper/index.js": "exports.handler = async () => 1"})
@@ -111,7 +111,7 @@ async def test_the_handler_itself_may_be_in_a_layer(tmp_path, name):
         assert await run.result() == 1
 
 
-@needs_node
+@needs("node")
 @pytest.mark.parametrize(
     "source", ["exports.handler = async () => require('./n')", "export let handler = async () => 1"]
 )
@@ -135,7 +135,7 @@ def test_a_zipped_layer_stays_in_its_folder_and_within_lambdas_limit(tmp_path, m
         open_layer(path, "", tmp_path / "cut")
 
 
-@needs_node
+@needs("node")
 @pytest.mark.slow
 def test_a_projects_layers_and_packages_are_found(trizone_cluster, tmp_path):
     arn = "arn:aws:lambda:us-east-1:111111111111:layer:tools:3"

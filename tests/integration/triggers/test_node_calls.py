@@ -4,12 +4,13 @@ from __future__ import annotations
 
 import pytest
 
-from tests.support.handlers import handler_in, has_printed, needs_node, sam_function, sam_template, stack_run
+from tests.support.handlers import handler_in, has_printed, sam_function, sam_template, stack_run
+from tests.support.programs import needs
 from tests.support.strict import both_positions
 from trizone import Cluster
 from trizone.dynamo.strict import StrictRule, rules_in_force
 
-pytestmark = needs_node
+pytestmark = needs("node")
 
 PLAIN = {"app.js": "exports.handler = (event, context, callback) => eval(event.Records[0].code)"}
 ASYNC = {"app.js": "exports.handler = async (event, context, callback) => eval(event.Records[0].code)"}

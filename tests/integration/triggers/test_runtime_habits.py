@@ -5,7 +5,8 @@ import re
 
 import pytest
 
-from tests.support.handlers import handler_in, needs_node, write_files
+from tests.support.handlers import handler_in, write_files
+from tests.support.programs import needs
 from trizone.dynamo.triggers.batches import NotCalled
 from trizone.testing.handlers.layers import Layer
 
@@ -22,7 +23,7 @@ def handler(event, context):
 """
 
 
-@needs_node
+@needs("node")
 async def test_node_requires_from_the_codes_root_after_the_layers(tmp_path):
     write_files(tmp_path / "layer", {"nodejs/node_modules/both.js": "module.exports = 'layer'"})
     files = {
@@ -36,7 +37,7 @@ async def test_node_requires_from_the_codes_root_after_the_layers(tmp_path):
         assert await run.result() == [7, "layer"]
 
 
-@needs_node
+@needs("node")
 async def test_a_functions_node_path_replaces_the_root(tmp_path):
     files = {"app.js": "const rate = require('rate'); exports.handler = async () => rate", "rate.js": "exports.a = 1"}
     async with handler_in(tmp_path, files, variables={"NODE_PATH": "/var/task/lib"}) as run:
@@ -45,7 +46,7 @@ async def test_a_functions_node_path_replaces_the_root(tmp_path):
         assert await run.result() == 2
 
 
-@needs_node
+@needs("node")
 @pytest.mark.parametrize("files", [["app"], ["app/index.js", "app.cjs"]])
 async def test_node_first_takes_what_has_exactly_the_modules_name(tmp_path, files):
     async with handler_in(tmp_path, {name: f"exports.handler = async () => '{name}'" for name in files}) as run:

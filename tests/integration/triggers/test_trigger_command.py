@@ -17,12 +17,12 @@ from examples import order_counts
 from tests.support.handlers import (
     create,
     is_gone,
-    needs_node,
     put,
     seen,
     trigger_run,
 )
 from tests.support.launching import finished, running
+from tests.support.programs import needs
 from tests.support.sources import ROOT
 from tests.support.waiting import eventually
 from trizone import Cluster
@@ -197,7 +197,7 @@ def test_it_follows_a_recreated_table_and_a_reset_cluster(trizone_cluster, trizo
 
 
 @pytest.mark.slow
-@needs_node
+@needs("node")
 def test_a_second_command_takes_over_a_mapping_of_the_api(trizone_cluster, trizone_client, tmp_path):
     (tmp_path / "index.mjs").write_text("export const handler = async (e) => console.log('got', e.Records.length)")
     create(trizone_client)

@@ -14,6 +14,7 @@ from xml.etree import ElementTree
 from tests.released.interfaces import LAST_RELEASE
 from tests.support.checked.running import check
 from tests.support.launching import version_at
+from tests.support.programs import problem
 from tests.support.sources import PACKAGES, ROOT
 
 ACCEPTED = tomllib.loads(Path(__file__).with_name("accepted.toml").read_text())
@@ -44,6 +45,8 @@ class LastRelease:
         command = [sys.executable, "-m", "pytest", *(f"tests/{path}" for path in paths), "-m", marks, "--tb=short"]
         command += ["--continue-on-collection-errors", f"--junit-xml={results}", "-o", "junit_family=xunit1"]
         command += [f"--basetemp={self._folder / 'temporary'}"]
+        if problem("aws"):  # the release takes any file of that name for the AWS CLI
+            command += ["-k", "not aws_cli"]
         variables = {name: value for name, value in os.environ.items() if not name.startswith("PYTEST_")}
         variables["PYTHONPATH"] = str(self.files)
         done = subprocess.run(command, cwd=self.files, env=variables, capture_output=True, text=True)

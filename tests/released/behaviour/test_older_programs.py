@@ -1,7 +1,6 @@
 """Programs that worked with release 0.4.0, and that a later change broke although it kept every name."""
 
 import json
-import shutil
 import subprocess
 import sys
 
@@ -12,6 +11,7 @@ from botocore.exceptions import ClientError
 from tests.support.checked.running import check
 from tests.support.endpoint import new_table
 from tests.support.launching import called, running
+from tests.support.programs import needs
 from tests.support.samples.access import allow, deny
 from tests.support.suites.running import PYTEST, run_python, run_suite
 from trizone.scenario.program import running_program
@@ -108,7 +108,7 @@ def test_a_scenarios_program_finds_its_profiles_with_dummy_keys(tmp_path, monkey
 
 
 @pytest.mark.slow
-@pytest.mark.skipif(not shutil.which("node"), reason="needs Node")
+@needs("node")
 def test_node_runs_under_its_permission_model_as_the_manual_says(tmp_path):
     usage = subprocess.check_output(["node", "--help"], text=True)
     if "--allow-fs-read" not in usage:

@@ -3,12 +3,12 @@
 import argparse
 import re
 import shlex
-import shutil
 import subprocess
 import sys
 
 import pytest
 
+from tests.support.programs import require
 from trizone.__main__ import main, parser
 from trizone.toolkit.terminal.help_page import EXAMPLES_MAX, examples_of, explanation
 
@@ -120,8 +120,8 @@ def test_other_shells_get_a_valid_script(shell, capsys):
     main(["completion", shell])
     script = capsys.readouterr().out
     assert "undo-backfill" in script
-    if shutil.which(shell):
-        subprocess.run([shell, "-n"], input=script, text=True, check=True)
+    require(shell)
+    subprocess.run([shell, "-n"], input=script, text=True, check=True)
 
 
 def test_completion_names_its_missing_library(monkeypatch, capsys):

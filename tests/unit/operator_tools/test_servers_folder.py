@@ -2,7 +2,6 @@
 
 import os
 import re
-import shutil
 import subprocess
 import sys
 from collections import Counter
@@ -13,6 +12,7 @@ import pytest
 
 from tests.support.doc_commands import blocks, page
 from tests.support.launching import isolated
+from tests.support.programs import needs, require
 from trizone.cli.cluster_generate import generate
 from trizone.cluster.configuration import read_settings
 from trizone.cluster.security.https import HttpsContext
@@ -70,8 +70,7 @@ def test_the_processes_of_a_large_server_fit_together():
 
 @pytest.mark.parametrize("is_generated", [True, False])
 def test_haproxy_starts_although_names_do_not_resolve(tmp_path, is_generated):
-    if not shutil.which("haproxy"):
-        pytest.skip("haproxy is not on the PATH (Debian: haproxy)")
+    require("haproxy")
     (by_hand,) = blocks(page("docs/running/by-hand.md"), "haproxy")
     settings = generated(SMALL)["haproxy/haproxy.cfg"].decode() if is_generated else dedent(by_hand)
     (tmp_path / "haproxy.cfg").write_text(settings)
@@ -245,7 +244,7 @@ def test_a_folder_with_other_files_is_left_alone():
 
 
 @pytest.mark.extended
-@pytest.mark.skipif(not shutil.which("systemd-analyze"), reason="systemd-analyze is not installed (Debian: systemd)")
+@needs("systemd-analyze")
 def test_systemd_accepts_the_units():
     generated(LARGE)
     folder = (ROOT / "hosts/a1.example.com/etc/systemd/system").absolute()
@@ -259,7 +258,7 @@ def test_systemd_accepts_the_units():
 
 
 @pytest.mark.extended
-@pytest.mark.skipif(not shutil.which("promtool"), reason="promtool is not installed (Debian: prometheus)")
+@needs("promtool")
 def test_prometheus_accepts_its_files():
     generated(LARGE)
     said = subprocess.check_output(["promtool", "check", "config", ROOT / "prometheus/prometheus.yml"], text=True)

@@ -7,8 +7,8 @@ import subprocess
 import pytest
 
 from tests.support.checked.running import check
-from tests.support.handlers import needs_node
 from tests.support.launching import version_at
+from tests.support.programs import needs
 from trizone.testing.check.command.node_hook import NodeHook
 from trizone.toolkit.local.aws_environment import dummy_environment
 
@@ -64,7 +64,7 @@ def test_a_baseline_of_0_6_0_defers_what_that_release_left_out(tmp_path):
     assert outcome() == (1, {"catalog.py": False, "dynamo_utils.py": True})
 
 
-@needs_node
+@needs("node")
 def test_only_the_application_has_frames_in_javascript(tmp_path):
     project = tmp_path / "project"
     files = ["src/dynamoUtils.js", "src/testutils/db.js", "src/seeding.js", "test/db.js"]

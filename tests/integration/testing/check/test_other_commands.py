@@ -6,7 +6,7 @@ import subprocess
 import pytest
 
 from tests.support.checked.running import check
-from tests.support.handlers import needs_node
+from tests.support.programs import needs
 from trizone.testing.check.command.node_hook import NodeHook
 from trizone.toolkit.local.aws_environment import dummy_environment
 
@@ -34,7 +34,7 @@ UNDISTURBED = {
 }
 
 
-@needs_node
+@needs("node")
 @pytest.mark.parametrize("case", UNDISTURBED)
 def test_the_hook_leaves_a_program_as_it_is(tmp_path, case):
     (scope := tmp_path / "node_modules/@aws-sdk").mkdir(parents=True)
@@ -64,7 +64,7 @@ WRAPPERS = {  # The frame stands at the "@". The values are its returners and fo
 }
 
 
-@needs_node
+@needs("node")
 @pytest.mark.parametrize("source", WRAPPERS)
 def test_wrappers_are_recognised_in_the_source(tmp_path, source):
     NodeHook(tmp_path, tmp_path, dummy_environment({}, "http://127.0.0.1:1", "us-east-1")).begin(

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from tests.support.checked.running import check
-from tests.support.handlers import needs_node
+from tests.support.programs import needs
 from tests.support.sources import ROOT
 from tests.support.suites.running import run_python
 from trizone.testing.check import saved_files
@@ -195,7 +195,7 @@ def run_with(hook, project, *command, **variables):
     subprocess.run(command, cwd=project, env=hook.environment | variables, check=True)
 
 
-@needs_node
+@needs("node")
 def test_every_change_by_node_is_undone_but_not_that_of_another_process(project):
     expected = with_the_users_edit(files_in(project))
     hook = hook_for(project)
@@ -205,7 +205,7 @@ def test_every_change_by_node_is_undone_but_not_that_of_another_process(project)
     assert files_in(project) == expected
 
 
-@needs_node
+@needs("node")
 @pytest.mark.parametrize(
     "writes",
     [
@@ -283,7 +283,7 @@ def guarded(project, changes, *, check=True):
     return subprocess.run(command, cwd=project, env=environment, check=check, capture_output=True, text=True)
 
 
-@pytest.fixture(params=["python", pytest.param("node", marks=needs_node)])
+@pytest.fixture(params=["python", pytest.param("node", marks=needs("node"))])
 def undone(request, project):
     """Makes changes in one of the two languages, undoes them, and returns the summary."""
     for file in project.rglob("*"):
@@ -363,7 +363,7 @@ def test_the_only_copy_of_a_file_stays_however_it_was_made(undone, project, size
     assert (written.exists() and written.read_bytes() == content) or content in saved_in(summary)
 
 
-@needs_node
+@needs("node")
 @pytest.mark.parametrize("edit", ["WRITTEN", "an edit of another size"])
 @pytest.mark.parametrize(
     ("is_moved", "steps"),
@@ -386,7 +386,7 @@ def test_the_only_copy_of_an_edit_after_the_first_run_stays(project, edit, is_mo
     assert edit.encode() in contents
 
 
-@needs_node
+@needs("node")
 def test_the_backup_of_a_first_runs_file_stays_if_a_script_overwrites_that_file(project):
     hook = hook_for(project)
     run_with(hook, project, "node", "-e", "fs.writeFileSync('result', 'of the first run')")
@@ -515,6 +515,7 @@ def test_a_link_in_place_of_the_saved_files_is_not_used(project, tmp_path):
 
 
 @pytest.mark.slow
+@needs("git")
 def test_git_and_pytest_overlook_saved_files_in_the_project(project, monkeypatch):
     monkeypatch.setattr("tempfile.tempdir", str(project))
     subprocess.run(["git", "init", "-q"], cwd=project, check=True)

@@ -1,11 +1,11 @@
 """Requests that could miss Trizone, the options for CI, and the summary of invalid requests."""
 
 import json
-import shutil
 import sys
 
 import pytest
 
+from tests.support.programs import needs
 from tests.support.suites.running import PYTEST, run_python, run_suite
 
 KEEPS_ITS_KEY = """
@@ -94,7 +94,7 @@ def test_a_command_for_ci_needs_a_request(tmp_path, words, code):
     assert (done.returncode, "Error: no request reached Trizone." in done.stdout) == (code, True)
 
 
-@pytest.mark.skipif(not shutil.which("node"), reason="needs Node")
+@needs("node")
 def test_a_node_request_for_aws_arrives_at_trizone(tmp_path):
     done = run_python(tmp_path, "trizone", "run", "--ci", "--", "node", "-e", BUNDLED)
     assert done.returncode == 0, done.stdout
@@ -102,7 +102,7 @@ def test_a_node_request_for_aws_arrives_at_trizone(tmp_path):
 
 
 @pytest.mark.rotating
-@pytest.mark.skipif(not shutil.which("node"), reason="needs Node")
+@needs("node")
 def test_node_is_redirected_however_it_names_aws(tmp_path):
     output = run_python(tmp_path, "trizone", "run", "--", "node", "-e", BY_URL).stdout
     expected = ["AbortError", "Trizone served 6 requests.", "other", *['{"TableNames":[]}'] * 6]

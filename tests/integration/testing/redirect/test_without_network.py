@@ -9,6 +9,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.support.programs import needs
 from tests.support.sources import ROOT
 
 TESTS = """
@@ -21,11 +22,12 @@ def test_it():
 
 
 @pytest.mark.extended
+@needs("unshare", "ip")
 def test_the_recipe_reaches_trizone_but_no_server_outside(tmp_path):
     path = f"{Path(sys.executable).parent}{os.pathsep}{os.environ['PATH']}"
     environment = {"PATH": path, "HOME": str(tmp_path), "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"}
     if subprocess.run("unshare -rn ip link set lo up", shell=True, env=environment, capture_output=True).returncode:
-        pytest.skip("needs unshare, ip, and permission to create a network namespace")
+        pytest.skip("needs permission to create a network namespace")
     (recipe,) = re.findall(r"^unshare .*", (ROOT / "docs/using/away-from-aws.md").read_text(), re.MULTILINE)
     with socket.create_server(("127.0.0.1", 0)) as outside:
         (tmp_path / "test_it.py").write_text(TESTS.format(port=outside.getsockname()[1]))

@@ -8,6 +8,7 @@ from contextlib import contextmanager
 
 import pytest
 
+from tests.support.programs import needs
 from trizone.cluster.system import watchdog_process
 from trizone.cluster.system.watchdog import EXIT_HUNG
 from trizone.cluster.system.watchdog_process import BLOCKED, HELD, WORKING, activity_of
@@ -64,7 +65,7 @@ def test_a_hung_process_ends_and_shows_where_it_hung(statement):
 
 
 @pytest.mark.extended
-@pytest.mark.skipif(sys.platform != "linux", reason="it needs a namespace of process ids")
+@needs("unshare")
 def test_the_first_process_of_a_container_ends_too():
     prefix = ["unshare", "--pid", "--kill-child", "--mount-proc"]
     if subprocess.run([*prefix, "true"], capture_output=True).returncode:
@@ -118,7 +119,7 @@ def test_the_letters_of_linux_and_macos_are_understood(states, activity):
     assert activity_of(states) == activity
 
 
-@pytest.mark.skipif(not os.path.exists("/bin/ps"), reason="it needs ps")
+@needs("ps")
 def test_ps_shows_a_stopped_process_where_there_is_no_proc():
     with service("os.kill(os.getpid(), signal.SIGSTOP)", limit_s=0) as process:
         os.waitpid(process.pid, os.WUNTRACED)
