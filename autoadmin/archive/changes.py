@@ -52,6 +52,10 @@ class SetBackError(GapError):
     """A forced recovery has lost changes of the table, so the archived history cannot go on."""
 
 
+class ForeignChangesError(GapError):
+    """The manifest that a fork has inherited goes on with the changes of another cluster."""
+
+
 def timed(rows: list[ChangeRow], through: int, now: int) -> list[ChangeRow]:
     """Return one partition's rows with times above `through` that never fall, rounded up to the next millisecond.
 
@@ -241,7 +245,7 @@ class ChangeCopy:
             reason = f"the archive has changes of partition {partition_id} that its log lacks"
             # The cluster was rolled back or copied. DivergedError moves it to a new archive folder. With an `inherited`
             # cursor it has moved already, and the table only has to start over.
-            return GapError(reason) if cursor.inherited else DivergedError(reason)
+            return ForeignChangesError(reason) if cursor.inherited else DivergedError(reason)
         if reply.archive.gap:
             return GapError(f"partition {partition_id} has given up changes that were not archived")
         await self._clock.until_checked()

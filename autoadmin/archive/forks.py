@@ -61,10 +61,14 @@ async def inherited_manifest(claim: FolderClaim, table: int) -> TableManifest:
     for parent in claim.fork.parents:
         found = await _last_own_manifest(claim, TableFolder(claim.store, parent, table))
         if found is not None:
-            cursors = {key: replace(cursor, inherited=True) for key, cursor in found.cursors.items()}
-            # Work in progress begins again: the parent may sweep its objects before they are copied.
-            return replace(found, cursors=cursors, inherited=True, unfinished=None, counted=None, counting=None)
+            return as_inherited(found)
     return TableManifest()
+
+
+def as_inherited(manifest: TableManifest) -> TableManifest:
+    """Return a parent's manifest for a fork. Work in progress begins again: the parent may sweep its objects."""
+    cursors = {key: replace(cursor, inherited=True) for key, cursor in manifest.cursors.items()}
+    return replace(manifest, cursors=cursors, inherited=True, unfinished=None, counted=None, counting=None)
 
 
 async def _last_own_manifest(claim: FolderClaim, folder: TableFolder) -> TableManifest | None:

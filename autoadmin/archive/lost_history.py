@@ -1,7 +1,9 @@
-"""Ends the archived history of a table that a forced recovery has set back, and keeps its last state as a backup.
+"""Ends the archived period of a table that a forced recovery has set back, and keeps its last state as a backup.
 
-The table uses its log positions again, so no cursor of the manifest holds any more. The archive begins anew, with a
-snapshot. The backup is a *system backup*, like that of a deleted table, and backups.py completes it.
+The table uses its log positions again, so no cursor of the manifest holds any more. The archive goes on with a new
+snapshot, and the earlier times stay restorable up to the last one for which it has the changes of all partitions. The
+backup also has the later changes of the others. It is a *system backup*, like that of a deleted table, and backups.py
+completes it.
 """
 
 from __future__ import annotations
@@ -11,6 +13,7 @@ import logging
 from msgspec.structs import replace
 
 from trizone.autoadmin.archive.context import ArchiverContext
+from trizone.autoadmin.archive.forks import as_inherited
 from trizone.autoadmin.archive.writer import TableWriter
 from trizone.autoadmin.catalog.changes import Catalog, CatalogChange
 from trizone.autoadmin.catalog.record_changes import with_records
@@ -18,19 +21,27 @@ from trizone.cluster.archive import names
 from trizone.cluster.archive.encoding import ArchiveDamagedError, encode_document
 from trizone.cluster.archive.folder import TableFolder
 from trizone.cluster.archive.later_states import kept_backup_name, last_archived
-from trizone.cluster.archive.manifest import TableManifest, closed
+from trizone.cluster.archive.manifest import TableManifest, closed, with_ended_period
 from trizone.cluster.archive.records import BACKUPS, SYSTEM_BACKUP_S, Backup, BackupManifest, backup_id, recorded_table
 from trizone.cluster.catalog.setbacks import setback_of
+from trizone.cluster.catalog.topology import Topology
+from trizone.cluster.features import Feature
 from trizone.cluster.runtime.clock import knows_time
 
 _log = logging.getLogger(__name__)
 
 
-async def end_lost_history(writer: TableWriter, context: ArchiverContext) -> None:
-    """Record the backup, and then close the manifest. After an error of `FolderClaim`, this can be repeated."""
+async def end_lost_history(writer: TableWriter, context: ArchiverContext, polled_through: int) -> None:
+    """Record the backup, and then close the manifest. After an error of `FolderClaim`, this can be repeated.
+
+    The table has had no change between the manifest's end and `polled_through`, if that is later.
+    """
     saved, table_id, now = writer.saved, writer.folder.table, context.clock.wall()
     setback = setback_of(context.control.topology, table_id)
     folder, last = await last_archived(writer.folder, saved, writer.claim.fork, setback.time or now)
+    keeps_period = context.control.topology.enabled(Feature.RECOVERY_GAPS)
+    if folder is not writer.folder and keeps_period and _may_inherit(last, context.control.topology, table_id):
+        folder, saved = writer.folder, as_inherited(last)
     is_own = folder is writer.folder
     kept = await _last_state(writer, context, folder, last)
 
@@ -45,9 +56,18 @@ async def end_lost_history(writer: TableWriter, context: ArchiverContext) -> Non
 
     await context.control.change(with_backups)
     # An inherited manifest must not cover the moment of its parent's state, whose changes it lacks.
-    ended = closed(saved, saved.clock if is_own else min(saved.through, last.clock - 1))
-    await writer.save(replace(ended, setback=setback.id, clock=max(saved.clock, last.clock)))
+    until = max(saved.clock, polled_through) if is_own else min(saved.through, last.clock - 1)
+    if keeps_period:
+        saved = with_ended_period(saved, min(until, max(saved.through, polled_through)))
+    ended = closed(saved, until)
+    await writer.save(replace(ended, setback=setback.id, clock=max(ended.clock, last.clock)))
     await writer.settle()
+
+
+def _may_inherit(manifest: TableManifest, topology: Topology, table_id: int) -> bool:
+    """Return whether the table's keys open a parent's runs. A catalog that has gone back may lack the newest keys."""
+    table = topology.live_table(table_id)
+    return table is not None and manifest.keys in (None, table.encryption)
 
 
 async def _last_state(

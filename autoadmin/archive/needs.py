@@ -24,6 +24,7 @@ from trizone.cluster.archive.periods import FOREVER, Period
 from trizone.cluster.archive.records import (
     BACKUPS,
     DELETED_BACKUPS,
+    ENDED_WINDOWS,
     OWN,
     REPORTED_DAMAGE,
     ROOTS,
@@ -66,6 +67,8 @@ class Needs:
     """The names of the objects that a command has found damaged, until they are checked."""
     follows: bool = False
     """Whether the archive needs the table's changes."""
+    has_ended_window: bool = False
+    """Whether recovery was turned off, and the manifest may still have the times before that. It may be on again."""
 
     @property
     def is_backing_up(self) -> bool:
@@ -111,7 +114,25 @@ def needs_of(topology: Topology) -> dict[int, Needs]:
             needs[source.table].suspects[key] = suspect
     for table, reported in REPORTED_DAMAGE.all(topology.records).items():
         needs[int(table)].reported = reported
+    for table in ENDED_WINDOWS.all(topology.records):
+        needs[int(table)].has_ended_window = True
     return dict(needs)
+
+
+def with_ended_window(catalog: Catalog, change: CatalogChange, before: Table, after: Table) -> CatalogChange:
+    """Add a record to the change of a table if that turns its recovery off.
+
+    The archiver may be unable to act until recovery is on again, and would then take the pause for a mere gap.
+    """
+    is_ended = before.archived and before.recovery_days and not after.recovery_days
+    if not (is_ended and catalog.topology.enabled(Feature.RECOVERY_GAPS)):
+        return change
+    return with_records(catalog, ENDED_WINDOWS, {str(before.id): True}, change) or change
+
+
+def without_ended_window(catalog: Catalog, table: int) -> CatalogChange | None:
+    """Remove the record of `with_ended_window`."""
+    return with_records(catalog, ENDED_WINDOWS, {str(table): None})
 
 
 def without_reported(catalog: Catalog, table: int, checked: Collection[str]) -> CatalogChange | None:

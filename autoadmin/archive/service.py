@@ -45,7 +45,7 @@ from trizone.autoadmin.executor import Control, Make
 from trizone.autoadmin.work_watch import WorkState
 from trizone.cluster.archive.later_states import ArchivedState, archived_states
 from trizone.cluster.archive.manifest import TableManifest
-from trizone.cluster.archive.records import OWN, ROOTS, ArchiveRoot
+from trizone.cluster.archive.records import OWN, ROOTS, ArchiveRoot, RecoveryWindow
 from trizone.cluster.catalog.recoveries import PartitionLoss
 from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.clients.admin import AdminClient
@@ -230,16 +230,32 @@ class ArchiveService:
         """Flush the table, and return the earliest and latest times to which it can be restored."""
         await self._flush(table, for_deletion=False)
         reply = admin_pb2.ArchiveReply(problem=self._problem_of(table))
-        archiver = self._table_archiver(table)
-        if archiver is not None:
-            window = archiver.manifest.window(self._table_needs(table).days)
-            if window is not None:
-                reply.root = archiver.root
-                reply.earliest_ms, reply.latest_ms = window
-                reply.timeline = msgspec.json.encode(archiver.manifest.times)
+        if (window := self._window_of(table)) is not None:
+            reply.window = msgspec.json.encode(window)
+            if not window.is_interrupted:  # for routers of release 0.7.0, which know no gaps
+                first, last = window.source.period
+                reply.earliest_ms = max([first, *(gap.last for gap in window.timeline.gaps)])
+                reply.latest_ms = last
+                reply.root = window.source.root
+                reply.timeline = msgspec.json.encode(window.timeline)
         if knows_time(self._clock):
             reply.agreed_time = self._clock.wall()
         return reply
+
+    def _window_of(self, table: int) -> RecoveryWindow | None:
+        """Return the table's restorable times as far as they are saved, or None if it has none."""
+        archiver, needs = self._table_archiver(table), self._table_needs(table)
+        if archiver is None or needs.has_ended_window:
+            return None
+        return RecoveryWindow.of(archiver.root, table, archiver.manifest, needs.days)
+
+    def _broken_windows(self) -> Iterator[admin_pb2.BrokenWindow]:
+        """Yield the recovery windows of which the API shows only a part, or which end at a gap."""
+        for table in filter(None, map(self._control.topology.live_table, self._needs())):
+            window = self._window_of(table.id)
+            if window is not None and (len(periods := window.periods) > 1 or window.is_interrupted):
+                bounds = itertools.chain.from_iterable(periods)
+                yield admin_pb2.BrokenWindow(table=table.name, bounds_ms=bounds, is_interrupted=window.is_interrupted)
 
     async def later_states(self, topology: Topology, losses: Iterable[PartitionLoss]) -> list[ArchivedState]:
         """Compare the archive with the survivors of a planned recovery. This only reads, and works on any member."""
@@ -379,6 +395,7 @@ class ArchiveService:
             status.damaged = sum(len(manifest.damaged) for manifest in manifests)
             status.tables = sum(needs.follows for needs in self._needs().values())
             status.lag_seconds = archiver.lag_s()
+            status.broken_windows.extend(self._broken_windows())
             status.problems.extend(itertools.islice(archiver.problems(), PROBLEMS_SHOWN))
             status.past_events.update(
                 {id_: text for id_, text in archiver.past_events().items() if text in status.problems}

@@ -28,11 +28,11 @@ from msgspec.structs import replace
 from trizone.autoadmin.archive.activity import Activity
 from trizone.autoadmin.archive.ages import latest_possible_ms
 from trizone.autoadmin.archive.backups import BackupKeeper
-from trizone.autoadmin.archive.changes import ChangeCopy, GapError, SetBackError
+from trizone.autoadmin.archive.changes import ChangeCopy, ForeignChangesError, GapError, SetBackError
 from trizone.autoadmin.archive.claim import DivergedError, FolderClaim
 from trizone.autoadmin.archive.context import ArchiverContext, lock_reason
 from trizone.autoadmin.archive.lost_history import end_lost_history
-from trizone.autoadmin.archive.needs import Cut, Needs, with_backup_moments
+from trizone.autoadmin.archive.needs import Cut, Needs, with_backup_moments, without_ended_window
 from trizone.autoadmin.archive.snapshot import SnapshotCopy
 from trizone.autoadmin.archive.sweep import Sweeper
 from trizone.autoadmin.archive.table_clock import TableClock
@@ -40,7 +40,7 @@ from trizone.autoadmin.archive.upkeep import Upkeep
 from trizone.autoadmin.archive.writer import TableWriter
 from trizone.autoadmin.consensus.member import LeadershipLost, NotLeader
 from trizone.cluster.archive.encoding import ArchiveKeyError
-from trizone.cluster.archive.manifest import TableManifest, closed, needs_snapshot
+from trizone.cluster.archive.manifest import TableManifest, closed, needs_snapshot, with_ended_period, without_recovery
 from trizone.cluster.archive.records import Backup
 from trizone.cluster.catalog.recoveries import is_being_recovered
 from trizone.cluster.catalog.setbacks import setback_of
@@ -85,6 +85,7 @@ class TableArchiver:
         self._woken = asyncio.Event()
         self._next_copy_at = 0.0
         self._changed_at = float("-inf")  # the boot time of the last poll that found changes
+        self._polled_through = 0  # `through` as of the last complete poll; 0 if there was none since the last gap
         self._has_logged_failure = False
         self._is_finished = False
         self._must_verify = False
@@ -258,6 +259,7 @@ class TableArchiver:
         if self._is_set_back():
             await self._end_lost_history()
         await self._use_current_keys()
+        await self._forget_ended_window()
         waiting = [each for each in self._flush_waiters if not each.done()]
         needs = self._needs()
         cut = None
@@ -305,10 +307,20 @@ class TableArchiver:
         self._changes = self._clock = None
         await self._end_snapshot()
         self._sweeper.forget()
-        await end_lost_history(self._writer, self._context)
+        self._upkeep.restart_copying()
+        await end_lost_history(self._writer, self._context, self._polled_through)
+        self._polled_through = 0
+
+    async def _forget_ended_window(self) -> None:
+        """Drop all periods of point-in-time recovery if that is off, or has been off since the last step."""
+        needs = self._needs()
+        if needs.has_ended_window or (self.manifest.earlier and not needs.days):
+            await self._writer.save(without_recovery(self.manifest))
+            await self._writer.settle()
+            await self._context.control.change(lambda catalog: without_ended_window(catalog, self._table))
 
     async def _handle_gap(self, gap: GapError) -> None:
-        """Stop following the table, and keep its last state if a forced recovery has caused the gap."""
+        """Stop following the table. The times so far stay restorable, and after a forced recovery its last state."""
         if isinstance(gap, SetBackError) or self._is_set_back():
             with contextlib.suppress(TimeoutError):
                 async with asyncio.timeout(SETBACK_WAIT_S):
@@ -316,8 +328,9 @@ class TableArchiver:
             await self._end_lost_history()
             return
         if self._needs().follows:
-            _log.warning("table %d loses its recovery window and unfinished backups: %s", self._table, gap)
-        await self._stop_following()
+            _log.warning("table %d gets a gap in its archive, and loses unfinished backups: %s", self._table, gap)
+        may_keep = self._context.control.topology.enabled(Feature.RECOVERY_GAPS)
+        await self._stop_following(keeps_period=may_keep and not isinstance(gap, ForeignChangesError))
 
     def _is_unreadable(self, *, for_deletion: bool) -> bool:
         """Return whether to settle for what is archived, because the table's key cannot be used or the table is halted.
@@ -371,13 +384,19 @@ class TableArchiver:
         in_use += self._backups.in_use
         await self._upkeep.step(self._needs, in_use)
 
-    async def _stop_following(self) -> None:
-        """Stop copying changes, and record in the manifest that the archived period has ended."""
+    async def _stop_following(self, *, keeps_period: bool = False) -> None:
+        """Stop copying changes, and record in the manifest that the archived period has ended.
+
+        With `keeps_period`, point-in-time recovery still offers that period.
+        """
         self._changes = None
         await self._end_snapshot()
         if self.manifest.cursors:
             self._sweeper.later()
-            await self._writer.save(closed(self.manifest))
+            last = max(self.manifest.through, self._polled_through)
+            manifest = with_ended_period(self.manifest, last) if keeps_period else self.manifest
+            await self._writer.save(closed(manifest, last))
+            self._polled_through = 0
             await self._writer.settle()
 
     async def _follow(self, needs: Needs, *, flush: bool) -> Cut:
@@ -482,7 +501,7 @@ class TableArchiver:
         await changes.copy(flush=flush, postpone=postpone)
         if changes.holds_changes:  # postponed: `postpone` has scheduled the next poll
             return
-        self.through = changes.through
+        self.through = self._polled_through = changes.through
         if len(self.manifest.runs) != runs_before:
             self._changed_at = began
         quiet_s = max(began - self._changed_at, self._context.settings.archive_interval)

@@ -24,7 +24,7 @@ from trizone.cluster.archive import names
 from trizone.cluster.archive.encoding import ArchiveDamagedError, ArchiveKeyError, verify_run
 from trizone.cluster.archive.folder import names_in
 from trizone.cluster.archive.manifest import DAY_MS, Run, pruned
-from trizone.cluster.archive.periods import FOREVER, Period
+from trizone.cluster.archive.periods import FOREVER, Period, clipped
 from trizone.cluster.features import Feature
 from trizone.cluster.objects.store import StoreFullError
 from trizone.cluster.runtime.clock import knows_time, may_delete_by_age
@@ -71,6 +71,10 @@ class Upkeep:
         elif self._unscrubbed or is_scrub_due:
             await self._scrub(needs())
 
+    def restart_copying(self) -> None:
+        """List the inherited objects again, because the manifest may be replaced by another of the parent's."""
+        self._uncopied = []
+
     async def verify_present(self) -> None:
         """Verify the runs that restore the latest archived time, unless their size would hold up a request."""
         saved = self._writer.saved
@@ -98,25 +102,28 @@ class Upkeep:
         """Drop from the manifest what lies outside the recovery window and the periods of backups and jobs."""
         saved = self._writer.saved
         wanted = list(needs.periods)
-        # The start of the recovery window, or 0 if none is recorded. It advances only while the time is reliable.
-        since = saved.recovery_since
-        if since and may_delete_by_age(self._context.clock) and not self._is_ahead():
-            since = max(since, saved.time_before(needs.days * DAY_MS + GRACE_MS))
+        # The start of the window's current period, or 0 if there is none. Times expire only while clocks are reliable.
+        since, earlier = saved.recovery_since, saved.earlier
+        if (since or earlier) and may_delete_by_age(self._context.clock) and not self._is_ahead():
+            horizon = saved.time_before(needs.days * DAY_MS + GRACE_MS)
+            since, earlier = since and max(since, horizon), clipped(earlier, horizon)
         if needs.days:  # recovery is on: keep its window, and at least the latest time
-            wanted.append(Period(min(since or FOREVER, saved.latest), FOREVER))
+            wanted += [*earlier, Period(min(since or FOREVER, saved.latest), FOREVER)]
+        else:
+            earlier = ()
         kept = pruned(saved, wanted)
         if kept != saved:
             if len(kept.lists) < len(saved.lists) or len(kept.runs) < len(saved.runs):
                 await self._writer.retire_saved()
                 self._sweeper.soon()
                 self._uncopied = []  # a fork must not wait for space to copy what it no longer needs
-            await self._writer.save(replace(kept, recovery_since=since))
+            await self._writer.save(replace(kept, recovery_since=since, earlier=earlier))
             await self._writer.settle()
 
     def _is_ahead(self) -> bool:
         """Return whether the manifest ends in the future, as it does just after a fast clock was set back."""
         saved = self._writer.saved
-        return saved.times.calendar_time(saved.through) > self._context.now_ms() + GRACE_MS
+        return saved.times.calendar_time(saved.through or saved.clock) > self._context.now_ms() + GRACE_MS
 
     async def _merge(self) -> None:
         """Merge small runs into larger ones. Damage, a missing key or a full archive only postpones that."""

@@ -20,7 +20,7 @@ from collections.abc import Awaitable, Callable, Sequence
 import msgspec
 
 from trizone.autoadmin.adoption import Adoption
-from trizone.autoadmin.archive.needs import with_system_backup
+from trizone.autoadmin.archive.needs import with_ended_window, with_system_backup
 from trizone.autoadmin.archive.service import ArchiveService
 from trizone.autoadmin.catalog.changes import (
     Catalog,
@@ -226,6 +226,8 @@ class Tables:
                 if (now := catalog.topology.table(before.id)) is None or now.encryption != before.encryption:
                     raise Conflict(f"The keys of table {request.name} were changed meanwhile")
                 change = with_keys(catalog, [(before, rekeyed.encryption, None)], change) or change
+            if (current := catalog.topology.table_named(request.name)) is not None:
+                change = with_ended_window(catalog, change, current, wanted)
             change = with_left_targets(catalog, change, request.name, wanted, self._settings.region)
             return with_index_jobs(catalog, change, self._clock.wall())
 

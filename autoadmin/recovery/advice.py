@@ -43,8 +43,9 @@ def _about_archive(topology: Topology, table: Table) -> Iterator[str]:
     backups = [each for each in BACKUPS.all(topology.records).values() if each.table.table_id == table.table_id]
     if table.recovery_days:
         yield (
-            f"The recovery window of {table.name} begins anew. Its last archived state becomes the system backup "
-            f"{kept_backup_name(table.name)}, which you can restore to a new table for 35 days."
+            f"The recovery window of {table.name} gets a gap, and its earlier times stay restorable. Its last archived "
+            f"state becomes the system backup {kept_backup_name(table.name)}, which you can restore to a new table "
+            "for 35 days."
         )
     elif finished := [each for each in backups if each.available]:
         last = max(finished, key=lambda each: each.created)

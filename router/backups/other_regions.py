@@ -18,7 +18,7 @@ from trizone.cluster.archive.catalog_copy import CatalogCopy, has_folder, latest
 from trizone.cluster.archive.encoding import ArchiveDamagedError
 from trizone.cluster.archive.folder import TableFolder, parents_of
 from trizone.cluster.archive.manifest import timeline_for
-from trizone.cluster.archive.records import ArchivedPeriod, Backup, RecoveryWindow
+from trizone.cluster.archive.records import Backup, RecoveryWindow
 from trizone.cluster.features import Feature
 from trizone.cluster.objects.store import ObjectStore, ObjectStoreError
 from trizone.dynamo.errors import ApiError, unavailable, validation
@@ -80,7 +80,7 @@ class OtherRegion:
                 # There is at most one match, which sets `table`.
                 for history, table in self._tables_named(name, histories):
                     window = await self._window_in(history, table, time)
-                if window is not None and window.shown.last >= int(wanted * 1000):
+                if window is not None and window.periods[-1].last >= int(wanted * 1000):
                     break
         if table is None:
             raise ApiError("TableNotFoundException", f"Table not found: {arn}")
@@ -88,10 +88,10 @@ class OtherRegion:
 
     async def _window_in(self, history: _History, table: Table, time: float | None) -> RecoveryWindow | None:
         manifest = await TableFolder(history.store, history.copy.root, table.id).manifest()
-        if (period := manifest.window(table.recovery_days)) is None:
+        if (window := RecoveryWindow.of(history.copy.root, table.id, manifest, table.recovery_days)) is None:
             return None
         timeline = manifest.times if time is None else timeline_for(manifest, time, self._context.clock.wall())
-        return RecoveryWindow(ArchivedPeriod(history.copy.root, table.id, period, region=history.location), timeline)
+        return RecoveryWindow(replace(window.source, region=history.location), timeline.with_gaps(manifest.gaps))
 
     def _tables_named(self, name: str, histories: list[_History]) -> list[tuple[_History, Table]]:
         """Return the one table of this name with its history, or nothing. Raises ApiError if there may be several.

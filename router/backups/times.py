@@ -1,9 +1,9 @@
 """Checks the times of restores and exports against a table's recovery window, in DynamoDB's order.
 
 The *window* is the period for which the archive, the object store for backups, can reproduce the table. The archive has
-its own time scale, which can differ from the calendar after a clock was wrong. `window.shown` is in calendar time,
+its own time scale, which can differ from the calendar after a clock was wrong. `window.periods` are in the calendar,
 `window.source.period` in archive time, and `window.timeline` translates. It raises `DoubtfulTimeError` for a time that
-it cannot translate safely. Floats are seconds, and the window's times are milliseconds.
+it cannot translate safely, or that lies in a gap. Floats are seconds, and the window's times are milliseconds.
 """
 
 from __future__ import annotations
@@ -36,7 +36,8 @@ def restore_source(table: Table, time: float | None, window: RecoveryWindow | No
             "PointInTimeRecoveryUnavailableException",
             f"Point in time recovery is not available yet for table '{table.name}': the archive does not hold it",
         )
-    at = window.shown.last if time is None else _milliseconds(time)
+    latest = window.periods[-1].last
+    at = latest if time is None else _milliseconds(time)
     try:
         source = _within(window, None, at)
     except DoubtfulTimeError as doubt:
@@ -49,7 +50,7 @@ def restore_source(table: Table, time: float | None, window: RecoveryWindow | No
             "InvalidRestoreTimeException",
             f"RestoreDateTime '{iso_time(at / 1000)}' must be within EarliestRestorableDateTime "
             f"'{iso_time(earliest_shown(window))}' and LatestRestorableDateTime "
-            f"'{iso_time(window.shown.last / 1000)}' for table '{table.name}'",
+            f"'{iso_time(latest / 1000)}' for table '{table.name}'",
         )
     return source
 
@@ -67,7 +68,7 @@ async def export_source(body: dict[str, Any], table: Table, context: RequestCont
     if of_the_past or needs_recovery or StrictRule.EXPORT_WITHOUT_RECOVERY in context.strict_rules:
         _check_enabled(table)
     source, window = None, await recovery_window(table, context)
-    if window is not None:
+    if window is not None and (of_the_past or not window.is_interrupted):
         first = None if wanted is None else _milliseconds(wanted["ExportFromTime"])
         try:
             source = _within(window, first, None if time is None else _milliseconds(time))
@@ -113,10 +114,11 @@ def _archive_time(window: RecoveryWindow, time: int | None) -> int | None:
 
     A time in the second in which the window begins stands for its beginning.
     """
-    period, shown = window.source.period, window.shown
-    if time is None or time == shown.last:
+    period, shown = window.source.period, window.periods
+    if time is None or time == shown[-1].last:
         return period.last
-    found = window.timeline.archive_time(shown.first if earliest_shown(window) * 1000 <= time < shown.first else time)
+    first = shown[0].first
+    found = window.timeline.archive_time(first if first - first % 1000 <= time < first else time)
     return found if period.first <= found <= period.last else None
 
 

@@ -1,8 +1,9 @@
 """Changes and describes a table's point-in-time recovery. `Table.recovery_days` is 0 while that is disabled.
 
-The *window* is the period for which the *archive*, the object store for backups, can restore the table; `window.shown`
-has its ends in Unix milliseconds. A cluster without an archive accepts the setting too, because Terraform and OpenTofu
-taint a table whose setting is refused, and delete it at the next apply.
+The *window* is the period for which the *archive*, the object store for backups, can restore the table. It may have
+gaps: `window.periods` has its unbroken parts in Unix milliseconds, and the API shows the newest. A cluster without an
+archive accepts the setting too, because Terraform and OpenTofu taint a table whose setting is refused, and delete it at
+the next apply.
 
 Rules and texts: DDB-TABLE-083 to 085 and 111 (see docs/developing/fidelity.md).
 """
@@ -10,6 +11,7 @@ Rules and texts: DDB-TABLE-083 to 085 and 111 (see docs/developing/fidelity.md).
 from __future__ import annotations
 
 import contextlib
+import math
 from collections.abc import Mapping
 from typing import Any, Final
 
@@ -50,9 +52,16 @@ async def recovery_window(table: Table, context: RequestContext) -> RecoveryWind
     return await context.catalog.archive.window(table.id)
 
 
-def earliest_shown(window: RecoveryWindow) -> int:
-    """Return the EarliestRestorableDateTime. It is a whole second, as on DynamoDB: some SDKs send no fractions."""
-    return window.shown.first // 1000
+def earliest_shown(window: RecoveryWindow) -> float:
+    """Return the EarliestRestorableDateTime. It is a whole second, as on DynamoDB: some SDKs send no fractions.
+
+    After a gap it is rounded up, so that it lies outside the gap. Until that second has come, it is exact.
+    """
+    *earlier, newest = window.periods
+    if not earlier:
+        return newest.first // 1000
+    second = math.ceil(newest.first / 1000)
+    return second if second * 1000 <= newest.last else newest.first / 1000
 
 
 async def describe_backups(table: Table, context: RequestContext) -> dict[str, Any]:
@@ -66,7 +75,7 @@ async def describe_backups(table: Table, context: RequestContext) -> dict[str, A
     with contextlib.suppress(ApiError):
         if (window := await recovery_window(table, context)) is not None:
             recovery["EarliestRestorableDateTime"] = earliest_shown(window)
-            recovery["LatestRestorableDateTime"] = window.shown.last / 1000
+            recovery["LatestRestorableDateTime"] = window.periods[-1].last / 1000
     # DynamoDB reports ContinuousBackupsStatus as ENABLED for every table.
     shown = {"ContinuousBackupsStatus": "ENABLED", "PointInTimeRecoveryDescription": recovery}
     return {"ContinuousBackupsDescription": shown}

@@ -32,6 +32,7 @@ from trizone.toolkit.client.status_model import (
     TableStatus,
     health_of,
 )
+from trizone.toolkit.client.window_status import describe_windows
 from trizone.toolkit.client.work_status import WORK_NAMED, describe_work
 from trizone.toolkit.terminal.text import GREEN, RED, YELLOW, Styled, counted, print_table, print_wrapped, printable
 
@@ -186,7 +187,7 @@ def _describe_archive(status: Status) -> list[str]:
     lines = [f"archive {archive.location or 'not set'}: {archive.size_bytes / 1e6:,.1f} MB{lag}"]
     if archive.forked_from:
         lines.append(f"  history {archive.history}, forked from {archive.forked_from}")
-    return lines
+    return lines + [f"  {line}" for line in describe_windows(archive.broken_windows)]
 
 
 def _contents(each: PartitionStatus) -> Sequence[object]:

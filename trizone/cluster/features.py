@@ -200,6 +200,10 @@ class Feature(IntEnum):
     UNNUMBERED_ATTEMPTS = 55
     """The fault controller tells first attempts from retries, for SDKs that do not number them."""
 
+    RECOVERY_GAPS = 56
+    """A table's manifest keeps the periods before a gap, and the catalog records that recovery was turned off. An older
+    auto-admin would prune those periods, and leave that record behind."""
+
 
 SUPPORTED_LEVEL = int(max(Feature))
 """The highest level that this version can read."""

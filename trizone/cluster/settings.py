@@ -207,7 +207,7 @@ class StorageNodeSettings(Settings, frozen=True, kw_only=True, forbid_unknown_fi
     """Time between checks for expired items. An item written since the last check stays until the next."""
     archive_backlog_bytes: Bytes = 1 << 30
     """How many bytes of changes the partitions that this node leads keep while the archive is away. Beyond that, their
-    tables lose their recovery windows."""
+    tables' recovery windows get a gap."""
     region_retention: Seconds = 72_000.0
     """How long undelivered changes of a global table are kept for a region. After that, it needs a refill."""
 

@@ -3,33 +3,25 @@
 from __future__ import annotations
 
 import asyncio
-import gzip
 import re
 from datetime import datetime
 from functools import partial
-from types import SimpleNamespace
 
-import orjson
 import pytest
 from msgspec.structs import replace
 
+from tests.simulation.archive.past_times import check_exact, exported, from_outside, refusals, start_export
 from tests.simulation.archive.stories import DAY_S, first_moment, folder_of, moment, restored, run, start_with
 from tests.simulation.scenarios.histories import TABLE, archived_items, versions
-from tests.support.builders.router import OfflineCatalog, request_context
 from tests.support.mutants.patches import nothing_async, replaced
 from tests.support.mutants.registry import Mutants
 from tests.support.mutants.suites import MutantTests
 from tests.support.simulated.machine import SimulatedClock, true_time
-from tests.support.simulated.objects import MemoryObjectStore
 from trizone.autoadmin.archive.upkeep import GRACE_MS
 from trizone.cluster.archive.catalog_copy import latest_keys, read_latest
 from trizone.cluster.archive.records import BACKUPS
 from trizone.cluster.catalog.jobs import ENDED_JOBS_KEPT_S, JOBS
 from trizone.cluster.features import Feature
-from trizone.dynamo.errors import ApiError
-from trizone.operator_tools.backup.sources import TablePast
-from trizone.router.backups.other_regions import OtherRegion
-from trizone.router.backups.times import restore_source
 
 HOUR_S = 3_600
 YEAR_S = 365 * DAY_S
@@ -43,30 +35,8 @@ async def set_clocks(copy, error_s, *, restart=False):
     await asyncio.sleep(3)
 
 
-async def from_outside(copy, time):
-    """Return the items, or the refusal, that a cluster restore and another region get."""
-    store, table = copy.world.store, copy.topology.table_named(TABLE)
-    past = TablePast(store, copy.root.name, table, {}, int(time * 1000), true_time())
-    source, problem = await past.choose(read_data=False)
-    results = [problem or await archived_items(store, source)]
-    storage = SimpleNamespace(archive_of={"": store}.get)
-    context = request_context(catalog=OfflineCatalog(copy.topology), clock=SimulatedClock(), storage=storage)
-    _, window = await OtherRegion(copy.cluster.auto_admin.service.region, context).window("arn", TABLE, time)
-    try:
-        return [*results, await archived_items(store, restore_source(table, time, window))]
-    except ApiError as error:
-        return [*results, error.message]
-
-
-async def check_exact(copy, *moments):
-    for time, items in moments:
-        assert await from_outside(copy, time) == [items, items]
-    time, items = moments[-1]
-    assert await copy.restored("RestoreTableToPointInTime", SourceTableName=TABLE, RestoreDateTime=time) == items
-
-
-def check_names_period(refusals, time):
-    for text in refusals:
+def check_names_period(answers, time):
+    for text in answers:
         named = re.search(r"unreliable after (.*?) UTC and before (.*?) UTC", str(text))
         assert named, text
         after, before = (datetime.fromisoformat(f"{each}Z").timestamp() for each in named.groups())
@@ -75,25 +45,7 @@ def check_names_period(refusals, time):
 
 async def check_refused(copy, noted):
     time, _ = noted
-    request = {"SourceTableName": TABLE, "TargetTableName": "never", "RestoreDateTime": time}
-    restore = await copy.call("RestoreTableToPointInTime", ["InvalidRestoreTimeException"], **request)
-    export = await start_export(copy, ExportTime=time)
-    check_names_period([restore, export, *await from_outside(copy, time)], time)
-
-
-async def start_export(copy, **times):
-    arn = (await copy.call("DescribeTable", TableName=TABLE))["Table"]["TableArn"]
-    return await copy.call(
-        "ExportTableToPointInTime", ["InvalidExportTimeException"], TableArn=arn, S3Bucket="bucket", **times
-    )
-
-
-async def exported(copy, **times):
-    bucket = copy.cluster.storage.buckets["bucket"] = MemoryObjectStore()
-    assert "ExportDescription" in await start_export(copy, **times)
-    await copy.expect(lambda: not any(job.running for job in JOBS.all(copy.topology.records).values()), "export")
-    files = [gzip.decompress(data) for key, data in bucket.objects.items() if key.endswith(".gz")]
-    return [orjson.loads(line) for data in files for line in data.splitlines()]
+    check_names_period(await refusals(copy, time), time)
 
 
 async def auto_admin_is_wrong(copy, _):

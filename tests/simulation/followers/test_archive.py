@@ -1,12 +1,14 @@
-"""The archive keeps the state that a recovery loses, and then follows the table's new history."""
+"""The archive keeps the earlier times and the state that a recovery loses, and then follows the table's new history."""
 
 import asyncio
 
 import pytest
 
-from tests.simulation.archive.stories import DAY_S, advance, run
+from tests.simulation.archive.past_times import check_exact, refusals
+from tests.simulation.archive.stories import DAY_S, advance, first_moment, moment, run
 from tests.simulation.followers.fates import LAGGING, OLD_CATALOG, TwoZonesLost, auto_admins_for, each_disaster
 from tests.simulation.scenarios.histories import TABLE, archived_items, versions
+from tests.support.simulated.machine import true_time
 from trizone.cluster.archive.records import BACKUPS
 
 KEPT = f"{TABLE}$BeforeRecoveryBackup"
@@ -27,13 +29,15 @@ async def scanned(copy):
 def test_the_later_state_stays_restorable_beside_the_new_history(fate, offline):
     async def story(copy, _):
         disaster = TwoZonesLost(copy.cluster, fate, offline)
-        await copy.note_moment()
+        earlier = [await first_moment(copy)]
         await disaster.fall_behind(TABLE)
         for _ in range(4):
             await copy.write()
+        earlier.append(await moment(copy))
         await asyncio.sleep(3)
         later = copy.items
         await disaster.strike()
+        during = true_time()
         if not offline:
             state, advised = await planned(disaster)
             assert (state.is_later, state.backup) == (True, KEPT)
@@ -49,7 +53,7 @@ def test_the_later_state_stays_restorable_beside_the_new_history(fate, offline):
         await advance(copy.world.clock, 20 * DAY_S)
         await asyncio.sleep(5)
         objects = copy.world.store.objects
-        for key in [key for key in objects if key.startswith("clusters/") and copy.root.name not in key]:
+        for key in [key for key in objects if any(parent in key for parent in copy.root.lineage[1:])]:
             del objects[key]
         assert (copy.root.fork is not None) == (fate == OLD_CATALOG)
 
@@ -58,6 +62,9 @@ def test_the_later_state_stays_restorable_beside_the_new_history(fate, offline):
         assert await copy.restored("RestoreTableFromBackup", BackupArn=kept["BackupArn"]) == later
         time, items = copy.moments[-1]
         assert await copy.restored("RestoreTableToPointInTime", SourceTableName=TABLE, RestoreDateTime=time) == items
+        await check_exact(copy, *earlier)
+        for answer in await refusals(copy, during):  # after a restart of one zone alone, the clocks are the cause
+            assert "choose another time" in str(answer)
 
     run(story, auto_admins=auto_admins_for(fate, offline), encrypted=fate in (LAGGING, OLD_CATALOG))
 

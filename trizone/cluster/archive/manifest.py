@@ -21,7 +21,7 @@ from typing import Final
 import msgspec
 from msgspec.structs import replace
 
-from trizone.cluster.archive.periods import FOREVER, Period
+from trizone.cluster.archive.periods import FOREVER, Period, clipped
 from trizone.cluster.archive.timeline import JUMP_MS, Jump, Timeline
 from trizone.dynamo.table import TableKeys
 
@@ -142,7 +142,9 @@ class TableManifest(msgspec.Struct, frozen=True, omit_defaults=True):
     clock: int = 0
     """No time in the manifest is higher."""
     recovery_since: int = 0
-    """The earliest time for point-in-time recovery; 0 while that is off."""
+    """The earliest time for point-in-time recovery since the last gap; 0 while that is off or not followed."""
+    earlier: tuple[Period, ...] = ()
+    """The periods of point-in-time recovery that a gap has ended, oldest first."""
     damaged: tuple[str, ...] = ()
     """The names of the objects that were found unreadable."""
     damaged_at: int = 0
@@ -221,16 +223,27 @@ class TableManifest(msgspec.Struct, frozen=True, omit_defaults=True):
             time = snapshot.until
         return snapshot is not None and period.last <= min(snapshot.until, self.latest)
 
-    def window(self, days: int) -> Period | None:
-        """The times that point-in-time recovery offers."""
-        if not (days and self.recovery_since and self.is_current):
-            return None
-        return Period(max(self.recovery_since, self.time_before(days * DAY_MS)), self.through)
+    def periods(self, days: int) -> list[Period]:
+        """Return the periods that point-in-time recovery offers, oldest first. Gaps lie between them."""
+        if not days:
+            return []
+        horizon = self.time_before(days * DAY_MS)
+        earlier = list(clipped(self.earlier, horizon))
+        if not (self.recovery_since and self.is_current):
+            return earlier
+        return [*earlier, Period(max(self.recovery_since, horizon), self.through)]
+
+    @property
+    def gaps(self) -> list[Period]:
+        """The gap after each of the `earlier` periods. The last is open until a new snapshot is finished."""
+        resumed = self.recovery_since if self.recovery_since and self.is_current else FOREVER
+        periods = (*self.earlier, Period(resumed, FOREVER))
+        return [Period(before.last, after.first) for before, after in pairwise(periods)]
 
     def time_before(self, age: int) -> int:
-        """Return the time that has this age at `through`. A jump of the calendar that was corrected adds no age."""
-        by_calendar = self.times.first_reliable(0, self.times.calendar_time(self.through) - age)
-        return min(self.through - age, by_calendar)
+        """Return the time that has this age at the manifest's end. A corrected jump of the calendar adds no age."""
+        end = self.through or self.clock
+        return min(end - age, self.times.first_reliable(0, self.times.calendar_time(end) - age))
 
 
 def timeline_at(manifest: TableManifest, calendar_time: int) -> Timeline:
@@ -286,8 +299,20 @@ def with_first_keys(manifest: TableManifest, keys: TableKeys, plain_below: str) 
 
 def closed(manifest: TableManifest, until: int = 0) -> TableManifest:
     """The manifest once it no longer follows the table. Its last time is `until`, or else `through`."""
-    snapshots = _ended(manifest.snapshots, until or manifest.through)
-    return replace(manifest, snapshots=snapshots, cursors={}, recovery_since=0, unfinished=None)
+    snapshots, clock = _ended(manifest.snapshots, until or manifest.through), max(manifest.clock, until)
+    return replace(manifest, snapshots=snapshots, cursors={}, clock=clock, recovery_since=0, unfinished=None)
+
+
+def with_ended_period(manifest: TableManifest, last: int) -> TableManifest:
+    """Keep the current period of point-in-time recovery up to `last` as an earlier one. Apply `closed` next."""
+    if not (manifest.is_current and 0 < manifest.recovery_since <= last):
+        return manifest
+    return replace(manifest, earlier=(*manifest.earlier, Period(manifest.recovery_since, last)))
+
+
+def without_recovery(manifest: TableManifest) -> TableManifest:
+    """Return the manifest once point-in-time recovery was turned off, which ends all its periods."""
+    return replace(manifest, recovery_since=0, earlier=())
 
 
 def _ended(snapshots: Sequence[TableSnapshot], time: int) -> tuple[TableSnapshot, ...]:

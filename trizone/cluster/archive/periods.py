@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from datetime import UTC, datetime
 from typing import Final, NamedTuple
 
@@ -17,6 +18,11 @@ class Period(NamedTuple):
     def overlaps(self, first: int, last: int) -> bool:
         """Whether it shares a time with this period."""
         return max(self.first, first) <= min(self.last, last)
+
+
+def clipped(periods: Iterable[Period], horizon: int) -> tuple[Period, ...]:
+    """Return the periods without the times before `horizon`."""
+    return tuple(Period(max(each.first, horizon), each.last) for each in periods if each.last >= horizon)
 
 
 def exact_time(milliseconds: int) -> str:

@@ -16,9 +16,9 @@ from typing import Any, Final, NamedTuple
 import msgspec
 from msgspec.structs import replace
 
-from trizone.cluster.archive.manifest import Contents
+from trizone.cluster.archive.manifest import Contents, TableManifest
 from trizone.cluster.archive.names import claim_of, step_of
-from trizone.cluster.archive.periods import Period
+from trizone.cluster.archive.periods import FOREVER, Period
 from trizone.cluster.archive.timeline import Timeline
 from trizone.cluster.catalog.records import RecordKind
 from trizone.dynamo.definition.field_rules import Scope, values_in
@@ -87,15 +87,28 @@ class ArchivedPeriod(msgspec.Struct, frozen=True, omit_defaults=True):
 
 
 class RecoveryWindow(NamedTuple):
-    """A table's restorable archive times, and their translation to the calendar."""
+    """A table's first and last restorable archive time. The `timeline` has the doubts and gaps between them."""
 
     source: ArchivedPeriod
     timeline: Timeline
 
+    @classmethod
+    def of(cls, root: str, table: int, manifest: TableManifest, days: int) -> RecoveryWindow | None:
+        """Return the window that a manifest offers for a recovery period of `days`, or None if it has no time."""
+        if not (periods := manifest.periods(days)):
+            return None
+        whole = Period(periods[0].first, periods[-1].last)
+        return cls(ArchivedPeriod(root, table, whole), manifest.times.with_gaps(manifest.gaps))
+
     @property
-    def shown(self) -> Period:
-        """Its earliest and latest time in the calendar."""
-        return self.timeline.shown(self.source.period)
+    def periods(self) -> list[Period]:
+        """Its unbroken periods in the calendar, oldest first."""
+        return [self.timeline.shown(each) for each in self.timeline.unbroken(self.source.period)]
+
+    @property
+    def is_interrupted(self) -> bool:
+        """Whether it ends at a gap, after which no time can be restored yet."""
+        return any(gap.last == FOREVER for gap in self.timeline.gaps)
 
     def part(self, first: int, last: int) -> ArchivedPeriod:
         """Return the source of the period between these archive times."""
@@ -171,6 +184,8 @@ DELETED_BACKUPS: Final = RecordKind("deleted-backup", ArchivedPeriod)
 """By the backup's id, from its deletion until the archive has recorded that."""
 REPORTED_DAMAGE: Final[RecordKind[tuple[str, ...]]] = RecordKind("reported-damage", tuple[str, ...])
 """By a table's id, the names of objects that a command has found damaged, until auto-admin has checked them."""
+ENDED_WINDOWS: Final = RecordKind("ended-window", bool)
+"""By a table's id, from the moment its point-in-time recovery is turned off until its manifest has recorded that."""
 RESTORED_FROM: Final = RecordKind("restored-from", float)
 """By root, when this cluster was restored from another one."""
 FALLBACKS: Final = RecordKind("restore-fallback", str)

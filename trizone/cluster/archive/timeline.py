@@ -1,8 +1,9 @@
-"""Translates between the calendar and a table's archive times, and knows which times are in doubt. Pure.
+"""Translates between the calendar and a table's archive times, and knows which times cannot be restored. Pure.
 
 The *calendar* is the cluster's wall clock, in which users name the time to restore. The archiver records its jumps in
 the `Timeline` of each table's manifest. A *doubt* is a period in which the calendar may have been wrong or was unknown,
-and a restore to such a time is refused. As a bound, 0 means "since the beginning", and `FOREVER` "without an end".
+or whose changes the archive lacks (a *gap*). A restore to such a time is refused. As a bound, 0 means "since the
+beginning", and `FOREVER` "without an end".
 
 Archive times order a table's changes, so they never fall. They equal the calendar's milliseconds until that is set
 back, and are ahead of it by an *offset* from then on. No stored time is ever rewritten.
@@ -27,12 +28,13 @@ UNDATED_MAX: Final = 32
 
 
 class DoubtfulTimeError(Exception):
-    """A wrong clock has left it unknown what the table held at a time. The text names the period."""
+    """It is unknown what the table held at a time. The text names the period, and a gap or the clocks as the cause."""
 
-    def __init__(self, after: int, before: int) -> None:
+    def __init__(self, after: int, before: int, *, is_gap: bool = False) -> None:
         ends = [f"after {exact_time(after)}"] if after > 0 else []
         ends += [f"before {exact_time(before)}"] if before < FOREVER else []
-        super().__init__(f"the cluster's clocks were unreliable {' and '.join(ends) or 'so far'}")
+        cause = "the archive lacks the table's changes" if is_gap else "the cluster's clocks were unreliable"
+        super().__init__(f"{cause} {' and '.join(ends) or 'so far'}")
 
 
 class Jump(NamedTuple):
@@ -57,6 +59,12 @@ class Timeline(msgspec.Struct, frozen=True, omit_defaults=True):
     """Earlier times are in doubt, because their jumps are forgotten."""
     stopped_at: int = 0
     """Set while archive time stands still, because the region knows no agreed time."""
+    gaps: tuple[Period, ...] = ()
+    """The periods between those of a recovery window. A manifest stores none: they follow from its periods."""
+
+    def with_gaps(self, gaps: Sequence[Period]) -> Timeline:
+        """Return the timeline that also refuses the times in these gaps."""
+        return replace(self, gaps=tuple(gaps))
 
     def with_jump(self, jump: Jump) -> Timeline:
         """Add a jump, and forget the oldest if there are too many."""
@@ -90,20 +98,29 @@ class Timeline(msgspec.Struct, frozen=True, omit_defaults=True):
         last = self.calendar_time(period.last)
         return Period(min(self.calendar_time(self.first_reliable(period.first)), last), last)
 
+    def unbroken(self, period: Period) -> list[Period]:
+        """Return the parts of a period between the doubts, in order. Its last time always counts as restorable."""
+        parts = [Period(max(each.first, period.first), min(each.last, period.last)) for each in self._reliable()]
+        parts = [each for each in parts if each.first <= each.last]
+        return parts if parts and parts[-1].last == period.last else [*parts, Period(period.last, period.last)]
+
     def archive_time(self, calendar_time: int) -> int:
         """Return the archive time that restores a time of the calendar. Raises DoubtfulTimeError."""
         before = FOREVER  # in the calendar, the start of the reliable period after the one being tried
         for first, last in reversed(list(self._reliable())):
             offset = self.offset_at(first)
             if calendar_time + offset > last:
-                raise DoubtfulTimeError(last - offset, before)
+                raise DoubtfulTimeError(last - offset, before, is_gap=self._is_in_gap(calendar_time + offset))
             if calendar_time + offset >= first or not first:  # a period from 0 has no lower bound
                 return calendar_time + offset
             before = first - offset
         raise DoubtfulTimeError(0, before)
 
     def check_continuous(self, period: Period) -> None:
-        """Raise DoubtfulTimeError if the calendar was set back between these archive times."""
+        """Raise DoubtfulTimeError if the calendar was set back between these archive times, or a gap lies there."""
+        for gap in self.gaps:
+            if period.first < gap.last and gap.first < period.last:
+                raise DoubtfulTimeError(self.calendar_time(gap.first), self.calendar_time(gap.last), is_gap=True)
         for jump in self.jumps:
             if jump.size < 0 and period.first < jump.last <= period.last:
                 after = max((each.last for each in self._reliable() if each.last < jump.last), default=0)
@@ -116,9 +133,12 @@ class Timeline(msgspec.Struct, frozen=True, omit_defaults=True):
                 return found
         return time
 
+    def _is_in_gap(self, time: int) -> bool:
+        return any(gap.first < time < gap.last for gap in self.gaps)
+
     def _reliable(self) -> Iterator[Period]:
         """Yield the periods between the doubts, in order. Each has one offset."""
-        doubts = [*_misdated(self.jumps), *self.undated]
+        doubts = [*_misdated(self.jumps), *self.undated, *self.gaps]
         if self.stopped_at:
             doubts.append(Period(self.stopped_at, FOREVER))
         first = self.known_since

@@ -60,6 +60,8 @@ class ArchiveClient:
     async def window(self, table: int) -> RecoveryWindow | None:
         """The table's restorable times, up to now if the archive can catch up within seconds. Raises ApiError."""
         reply = await self._call(admin_pb2.ArchiveRequest(table=table))
+        if reply.window:
+            return msgspec.json.decode(reply.window, type=RecoveryWindow)
         if not reply.latest_ms:  # the table has no restorable times
             return None
         source = ArchivedPeriod(reply.root, table, Period(reply.earliest_ms, reply.latest_ms))

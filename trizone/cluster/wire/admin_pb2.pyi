@@ -349,7 +349,7 @@ class ClusterEvent(_message.Message):
     def __init__(self, time: _Optional[float] = ..., text: _Optional[str] = ...) -> None: ...
 
 class ArchiveStatus(_message.Message):
-    __slots__ = ("location", "size", "tables", "lag_seconds", "damaged", "problems", "history", "forked_from", "plain_tables", "backup_age_s", "backup_max_age_s", "past_events", "partial_backup", "backup_records_bytes", "backup_quota_bytes")
+    __slots__ = ("location", "size", "tables", "lag_seconds", "damaged", "problems", "history", "forked_from", "plain_tables", "backup_age_s", "backup_max_age_s", "past_events", "partial_backup", "backup_records_bytes", "backup_quota_bytes", "broken_windows")
     class PastEventsEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -372,6 +372,7 @@ class ArchiveStatus(_message.Message):
     PARTIAL_BACKUP_FIELD_NUMBER: _ClassVar[int]
     BACKUP_RECORDS_BYTES_FIELD_NUMBER: _ClassVar[int]
     BACKUP_QUOTA_BYTES_FIELD_NUMBER: _ClassVar[int]
+    BROKEN_WINDOWS_FIELD_NUMBER: _ClassVar[int]
     location: str
     size: int
     tables: int
@@ -387,7 +388,18 @@ class ArchiveStatus(_message.Message):
     partial_backup: PartialBackup
     backup_records_bytes: int
     backup_quota_bytes: int
-    def __init__(self, location: _Optional[str] = ..., size: _Optional[int] = ..., tables: _Optional[int] = ..., lag_seconds: _Optional[float] = ..., damaged: _Optional[int] = ..., problems: _Optional[_Iterable[str]] = ..., history: _Optional[str] = ..., forked_from: _Optional[str] = ..., plain_tables: _Optional[_Iterable[str]] = ..., backup_age_s: _Optional[float] = ..., backup_max_age_s: _Optional[float] = ..., past_events: _Optional[_Mapping[str, str]] = ..., partial_backup: _Optional[_Union[PartialBackup, _Mapping]] = ..., backup_records_bytes: _Optional[int] = ..., backup_quota_bytes: _Optional[int] = ...) -> None: ...
+    broken_windows: _containers.RepeatedCompositeFieldContainer[BrokenWindow]
+    def __init__(self, location: _Optional[str] = ..., size: _Optional[int] = ..., tables: _Optional[int] = ..., lag_seconds: _Optional[float] = ..., damaged: _Optional[int] = ..., problems: _Optional[_Iterable[str]] = ..., history: _Optional[str] = ..., forked_from: _Optional[str] = ..., plain_tables: _Optional[_Iterable[str]] = ..., backup_age_s: _Optional[float] = ..., backup_max_age_s: _Optional[float] = ..., past_events: _Optional[_Mapping[str, str]] = ..., partial_backup: _Optional[_Union[PartialBackup, _Mapping]] = ..., backup_records_bytes: _Optional[int] = ..., backup_quota_bytes: _Optional[int] = ..., broken_windows: _Optional[_Iterable[_Union[BrokenWindow, _Mapping]]] = ...) -> None: ...
+
+class BrokenWindow(_message.Message):
+    __slots__ = ("table", "bounds_ms", "is_interrupted")
+    TABLE_FIELD_NUMBER: _ClassVar[int]
+    BOUNDS_MS_FIELD_NUMBER: _ClassVar[int]
+    IS_INTERRUPTED_FIELD_NUMBER: _ClassVar[int]
+    table: str
+    bounds_ms: _containers.RepeatedScalarFieldContainer[int]
+    is_interrupted: bool
+    def __init__(self, table: _Optional[str] = ..., bounds_ms: _Optional[_Iterable[int]] = ..., is_interrupted: _Optional[bool] = ...) -> None: ...
 
 class PartialBackup(_message.Message):
     __slots__ = ("age_s", "tables", "table_ages_s")
@@ -458,7 +470,7 @@ class BackupActivity(_message.Message):
     def __init__(self, idle_s: _Optional[_Mapping[int, float]] = ..., problems: _Optional[_Mapping[int, str]] = ..., has_claim: _Optional[bool] = ..., turn_wait_s: _Optional[float] = ..., fractions: _Optional[_Mapping[str, float]] = ...) -> None: ...
 
 class ArchiveReply(_message.Message):
-    __slots__ = ("root", "earliest_ms", "latest_ms", "error_type", "error_message", "not_leader", "leader", "in_doubt", "problem", "timeline", "agreed_time", "activity")
+    __slots__ = ("root", "earliest_ms", "latest_ms", "error_type", "error_message", "not_leader", "leader", "in_doubt", "problem", "timeline", "agreed_time", "activity", "window")
     ROOT_FIELD_NUMBER: _ClassVar[int]
     EARLIEST_MS_FIELD_NUMBER: _ClassVar[int]
     LATEST_MS_FIELD_NUMBER: _ClassVar[int]
@@ -471,6 +483,7 @@ class ArchiveReply(_message.Message):
     TIMELINE_FIELD_NUMBER: _ClassVar[int]
     AGREED_TIME_FIELD_NUMBER: _ClassVar[int]
     ACTIVITY_FIELD_NUMBER: _ClassVar[int]
+    WINDOW_FIELD_NUMBER: _ClassVar[int]
     root: str
     earliest_ms: int
     latest_ms: int
@@ -483,7 +496,8 @@ class ArchiveReply(_message.Message):
     timeline: bytes
     agreed_time: float
     activity: BackupActivity
-    def __init__(self, root: _Optional[str] = ..., earliest_ms: _Optional[int] = ..., latest_ms: _Optional[int] = ..., error_type: _Optional[str] = ..., error_message: _Optional[str] = ..., not_leader: _Optional[bool] = ..., leader: _Optional[str] = ..., in_doubt: _Optional[bool] = ..., problem: _Optional[str] = ..., timeline: _Optional[bytes] = ..., agreed_time: _Optional[float] = ..., activity: _Optional[_Union[BackupActivity, _Mapping]] = ...) -> None: ...
+    window: bytes
+    def __init__(self, root: _Optional[str] = ..., earliest_ms: _Optional[int] = ..., latest_ms: _Optional[int] = ..., error_type: _Optional[str] = ..., error_message: _Optional[str] = ..., not_leader: _Optional[bool] = ..., leader: _Optional[str] = ..., in_doubt: _Optional[bool] = ..., problem: _Optional[str] = ..., timeline: _Optional[bytes] = ..., agreed_time: _Optional[float] = ..., activity: _Optional[_Union[BackupActivity, _Mapping]] = ..., window: _Optional[bytes] = ...) -> None: ...
 
 class RowsRequest(_message.Message):
     __slots__ = ("cluster_id", "key", "request")

@@ -126,8 +126,9 @@ class TablePast:
         if self._time is None:
             return await self._choose_until(check, FOREVER)
         manifest = (await self._folder.find_manifest()).manifest
+        timeline = timeline_for(manifest, self._time / 1000, self._now)
         try:
-            limit = timeline_for(manifest, self._time / 1000, self._now).archive_time(self._time)
+            limit = timeline.with_gaps(manifest.gaps if self._table.recovery_days else ()).archive_time(self._time)
         except DoubtfulTimeError as doubt:
             return Choice(None, f"{doubt}; choose another time")
         return await self._choose_until(check, limit)

@@ -3,7 +3,7 @@
 Each cluster has a folder in the archive, its `root`. The report has a `Finding` for each of these:
 
     backup          a backup of one table
-    window          a table's point-in-time recovery window
+    window          a period of a table's point-in-time recovery window, which has several if it has gaps
     cluster backup  a named copy of the catalog, with a backup of each table unless it is partial
     latest state    the copy of the catalog that a cluster keeps current
 
@@ -34,7 +34,7 @@ from trizone.cluster.archive.folder import NotArchivedError, TableFolder
 from trizone.cluster.archive.keys import NoKeyServiceError, Unlock, unlock_with, without_keys
 from trizone.cluster.archive.names import root_prefix
 from trizone.cluster.archive.periods import FOREVER, Period
-from trizone.cluster.archive.records import ArchivedPeriod, Backup
+from trizone.cluster.archive.records import ArchivedPeriod, Backup, RecoveryWindow
 from trizone.cluster.archive.stack_copy import StackCopy, read_stack, stack_key, stacks_prefix
 from trizone.cluster.catalog.convert import update_from_wire
 from trizone.cluster.catalog.topology import Topology
@@ -167,7 +167,10 @@ class ArchiveCheck:
             for key, backup in sorted(its_backups.items()):
                 self._add(await self._backup(catalog.root, key, backup))
             for table in sorted(tables, key=lambda each: each.name):
-                self._add(await self._window(catalog.root, table))
+                periods = await self._window(catalog.root, table)
+                self._total += len(periods) - 1
+                for finding in periods:
+                    self._add(finding)
                 if cluster is None and (warning := await newer_objects_warning(store, catalog.root, table)):
                     self._report.warnings.append(warning)
         backup_names = {each.name for found in backups for each in found.values()}
@@ -250,25 +253,28 @@ class ArchiveCheck:
         period = Period(backup.source.calendar_time, backup.source.calendar_time) if backup.source else None
         return Finding(root, "backup", backup.table.name, backup.name, key, period, restorable)
 
-    async def _window(self, root: str, table: Table) -> Finding | None:
-        """Check a table's recovery window. Return None if it has not begun."""
+    async def _window(self, root: str, table: Table) -> list[Finding]:
+        """Check each unbroken period of a table's recovery window. There is none if that has not begun."""
         check = self._check(root, table.id)
         before = await check.folder.find_manifest()
-        window = before.manifest.window(table.recovery_days)
-        if window is None and before.name and not before.damaged:
-            return None
-        found, intact = await check.periods(window or Period(0, FOREVER))
+        window = RecoveryWindow.of(root, table.id, before.manifest, table.recovery_days)
+        if window is not None:
+            return [await self._period(check, table, each) for each in window.timeline.unbroken(window.source.period)]
+        return [] if before.name and not before.damaged else [await self._period(check, table, None)]
+
+    async def _period(self, check: TableCheck, table: Table, period: Period | None) -> Finding:
+        """Check one period of a window. With None, damage hides the window, and all archived times are checked."""
+        found, intact = await check.periods(period or Period(0, FOREVER))
         if not (found.name or found.damaged):
             check.damage[check.folder.manifests] = MISSING
         restorable: Restorable = "no"
-        if intact == [window]:
+        if intact == [period]:
             restorable = "yes"
         elif intact:
             restorable = "partly"
         shown = found.manifest.times.shown  # converts a period from the archive's own clock to calendar time
-        return Finding(
-            root, "window", table.name, "", "", window and shown(window), restorable, tuple(map(shown, intact))
-        )
+        parts = tuple(map(shown, intact))
+        return Finding(check.folder.root, "window", table.name, "", "", period and shown(period), restorable, parts)
 
     async def _cluster_backup(self, entry: CatalogFile, backup_names: set[str]) -> Finding | None:
         """Check a cluster backup. Return None for a stray file: no document, and not named like a table's backup."""

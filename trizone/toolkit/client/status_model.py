@@ -57,6 +57,7 @@ from trizone.toolkit.client.sickness_status import (
     shortages,
     slow_nodes,
 )
+from trizone.toolkit.client.window_status import BrokenWindow, broken_windows
 from trizone.toolkit.client.work_status import WorkStatus, running_work
 from trizone.toolkit.local.data_directory import ProcessRecord
 
@@ -164,6 +165,7 @@ class ArchiveStatus:
     history: str = ""
     """The name of its folder in `clusters/`."""
     forked_from: str = ""
+    broken_windows: tuple[BrokenWindow, ...] = ()
 
 
 @dataclass(frozen=True)
@@ -394,7 +396,10 @@ def _archives(members: Iterable[admin_pb2.StatusReply]) -> Iterator[ArchiveStatu
         if each.size or each.tables or each.problems:
             lag = round(each.lag_seconds, 1)
             problems = tuple(each.problems)
-            yield ArchiveStatus(each.location, each.size, each.tables, lag, problems, each.history, each.forked_from)
+            windows = broken_windows(each)
+            yield ArchiveStatus(
+                each.location, each.size, each.tables, lag, problems, each.history, each.forked_from, windows
+            )
 
 
 def _encryption(
