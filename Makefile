@@ -3,7 +3,7 @@
 .DEFAULT_GOAL := help
 .PHONY: help up drill drill-stop test test-extended test-rotation test-full soak lint types unit property integration conformance fuzz parity test-clients test-compose test-kubernetes simulation sim sim-mutants chaos chaos-regions bench bench-peers figures proto generated docs clean
 
-INSTALLED_FROM := pyproject.toml constraints.txt trizone/dynamo/_item_scan.c
+INSTALLED_FROM := pyproject.toml constraints.txt trizone/dynamo/_item_scan.c .venv/bin/python
 READY_TO_RUN := .venv/.ready-to-run
 READY_FOR_CONSOLE := .venv/.ready-for-console
 READY_FOR_UP := $(if $(findstring --console,$(ARGS)),$(READY_FOR_CONSOLE),$(READY_TO_RUN))
@@ -108,6 +108,9 @@ docs: $(READY_TO_DEVELOP)          ## build the manual as a site in build/site; 
 
 clean:                             ## remove what the tools made; keeps data
 	tools/clean
+
+# A link to the chosen Python. If that is gone or was upgraded, make installs again.
+.venv/bin/python:
 
 $(READY_TO_RUN): $(INSTALLED_FROM)
 	tools/install run

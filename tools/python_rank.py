@@ -1,14 +1,19 @@
 #!/usr/bin/env python3
-"""Prints how well the interpreter that runs this suits Trizone, with 0 as the best. Fails if Trizone cannot use it.
+"""Prints how well the interpreter that runs this suits Trizone, with 0 as the best.
+
+If Trizone cannot use it, this fails with words that complete a sentence about that interpreter.
 
 `tools/install` asks every Python on the PATH. The rank follows from how each was built, and not from a measurement, so
 all clones on a machine choose the same one.
 """
 
+import runpy
 import sys
 import sysconfig
+from pathlib import Path
 
-OLDEST_VERSION = (3, 14)
+PACKAGE = runpy.run_path(str(Path(__file__).resolve().parents[1] / "trizone/__init__.py"))
+OLDEST_VERSION = PACKAGE["_OLDEST_PYTHON"]
 NEWEST_TESTED_VERSION = (3, 14)
 OPTIMISED, UNOPTIMISED, UNTESTED = range(3)
 
@@ -28,7 +33,10 @@ def rank(version, prefix, build):
 
 if __name__ == "__main__":
     if sys.version_info < OLDEST_VERSION:
-        sys.exit(1)
-    import ensurepip  # noqa: F401  (Debian has it in a package of its own)
-
+        sys.exit(f"is Python {sys.version.split()[0]}")
+    for module in ("ensurepip", *PACKAGE["_OPTIONAL_MODULES"]):  # Debian has the first in a package of its own
+        try:
+            __import__(module)
+        except ImportError:
+            sys.exit(f"lacks the module {module.lstrip('_')}")
     print(rank(sys.version_info[:2], sys.base_prefix, sysconfig.get_config_vars()))

@@ -32,6 +32,7 @@ All tools share `toolkit`. Users reach them through `cli`, the command line, and
 from __future__ import annotations
 
 import sys
+from importlib.util import find_spec
 from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
@@ -40,13 +41,37 @@ if TYPE_CHECKING:
 __all__ = ["Cluster"]
 
 _NOT_ON_WINDOWS = "Trizone does not run natively on Windows: use its container image, or install it in WSL."
+_OLDEST_PYTHON = (3, 14)
+_OPTIONAL_MODULES = ("_bz2", "_ctypes", "_lzma", "_ssl", "_zstd", "zlib")
+"""Services need these, and CPython is built without each whose library the builder lacks."""
+
+
+def _lacking(module: str) -> str:
+    """Return the message for a module of the standard library that this Python lacks."""
+    return (
+        f"The Python in {sys.base_prefix} was built without {module.lstrip('_')}, which Trizone needs. "
+        "Get another, as with `uv python install 3.14`, and install Trizone again."
+    )
+
+
+def _why_unable_to_run() -> str:
+    """Return why this platform or Python cannot run Trizone and what to do, or "" if it can."""
+    if sys.platform == "win32":
+        return _NOT_ON_WINDOWS
+    if sys.version_info < _OLDEST_PYTHON:  # installers refuse it, so a clone was updated under its environment
+        return (
+            f"Trizone now needs Python 3.14, and {sys.prefix} has {sys.version.split()[0]}. "
+            "Run `make up` in Trizone's clone, which replaces its .venv, or install Trizone again with Python 3.14."
+        )
+    return next((_lacking(name) for name in _OPTIONAL_MODULES if not find_spec(name)), "")
 
 
 def __getattr__(name: str) -> Any:
     """Import `Cluster` lazily, so that the command line starts faster."""
     if name == "Cluster":
-        if sys.platform == "win32":
-            raise RuntimeError(_NOT_ON_WINDOWS)
+        # Under `trizone run --pytest` the package has no path, and the next import explains that.
+        if __path__ and (reason := _why_unable_to_run()):
+            raise RuntimeError(reason)
         from trizone.cluster.runtime.imports import without_garbage_collection
 
         with without_garbage_collection():

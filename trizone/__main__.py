@@ -9,10 +9,10 @@ import sys
 from collections.abc import Callable, Sequence
 from functools import partial
 
-if sys.platform == "win32":  # before the imports that would fail there
-    from trizone import _NOT_ON_WINDOWS
+from trizone import _lacking, _why_unable_to_run
 
-    sys.exit(_NOT_ON_WINDOWS)
+if _reason := _why_unable_to_run():  # before the imports that would fail
+    sys.exit(_reason)
 
 from trizone.cluster.runtime.image import is_image
 from trizone.cluster.runtime.imports import without_garbage_collection
@@ -243,6 +243,11 @@ def main(argv: Sequence[str] | None = None) -> int:
         message = f"{error}{advice_after(error, arguments)}"
         print(printable(message), file=sys.stderr)  # always one line, although it may quote a file or a server
         return error.code if isinstance(error, CommandError) else 2 if isinstance(error, SetupError) else 1
+    except ModuleNotFoundError as error:  # such as sqlite3, which few commands need
+        if error.name not in sys.stdlib_module_names:
+            raise
+        print(_lacking(error.name), file=sys.stderr)
+        return 2
     except KeyboardInterrupt:
         return 130
 

@@ -17,6 +17,7 @@ AFTER_3_10 = {
 }
 RUN_BY_OTHER_PYTHONS = {
     "tools/python_rank.py": (3, 8),
+    "trizone/__init__.py": (3, 8),  # tools/python_rank.py reads it
     "trizone/testing/handlers/python_runner.py": (3, 8),
     "trizone/testing/server/tox_plugin.py": (3, 10),
 }

@@ -11,5 +11,5 @@ __all__ = ["Cluster"]
 def __getattr__(name: str) -> Any:
     """Keeps the released `from trizone.cluster import Cluster` working, without loading it into every service."""
     if name == "Cluster":
-        return import_module("trizone.in_process").Cluster
+        return import_module("trizone").Cluster
     raise AttributeError(f"module {__name__!r} has no attribute {name!r}")

@@ -1,0 +1,51 @@
+"""A Python that cannot run Trizone gets one line that says what to do."""
+
+import ast
+import subprocess
+import sys
+
+import pytest
+
+from tests.support.sources import ROOT
+
+COMMAND = "from trizone.__main__ import main; sys.exit(main(['up', '--help']))"
+OLD = "sys.version_info, sys.version = (3, 11, 2), '3.11.2 (main)'"
+
+
+def errors_of(*statements):
+    done = subprocess.run(
+        [sys.executable, "-c", "; ".join(("import sys", *statements))], capture_output=True, text=True
+    )
+    assert done.returncode
+    return done.stderr.splitlines()
+
+
+@pytest.mark.parametrize("module", ["_zstd", "_lzma", "_bz2", "_ssl", "_ctypes", "zlib"])
+def test_a_command_names_the_module_that_its_python_lacks(module):
+    (line,) = errors_of(f"sys.modules['{module}'] = None", COMMAND)
+    assert f"was built without {module.removeprefix('_')}," in line
+    assert "`uv python install 3.14`" in line
+
+
+def test_a_module_that_only_some_commands_need_is_named_by_those():
+    words = ["table", "undo-backfill", "orders", "undo.db", "--write-units=1", "--endpoint=http://127.0.0.1:1"]
+    use = f"from trizone.__main__ import main; sys.exit(main({words}))"
+    (line,) = errors_of("sys.modules['_sqlite3'] = None", use)
+    assert "was built without sqlite3," in line
+
+
+def test_a_command_in_the_old_environment_of_an_updated_clone_advises_make_up():
+    (line,) = errors_of(OLD, COMMAND)
+    assert "has 3.11.2. Run `make up`" in line
+
+
+@pytest.mark.parametrize("package", ["trizone", "trizone.cluster"])
+def test_a_cluster_in_a_test_says_the_same(package):
+    assert errors_of(OLD, f"from {package} import Cluster")[-1].startswith(
+        "RuntimeError: Trizone now needs Python 3.14"
+    )
+
+
+@pytest.mark.parametrize("name", ["__init__.py", "__main__.py"])
+def test_the_python_of_earlier_releases_can_reach_that_line(name):
+    assert ast.parse((ROOT / "trizone" / name).read_text(), feature_version=(3, 11)).body
