@@ -25,7 +25,7 @@ class UnsupportedOperations:
         if operation not in self._logged:
             self._logged.add(operation)
             _log.warning(
-                "a client called %s, which Trizone does not support; see docs/using/compatibility.md", operation
+                "a client called %s, which Trizone does not support; see `trizone manual compatibility`", operation
             )
         return operation
 

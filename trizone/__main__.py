@@ -73,6 +73,7 @@ GROUPS = {
     },
     "Get help": {
         "help": "show a command's options and examples",
+        "manual": "show a page of the manual",
         "completion": "print a script for shell completion",
     },
 }
@@ -169,6 +170,8 @@ def _define(name: str, command: Parser) -> None:
             from trizone.cli.guidance.commands import define_help
 
             define = partial(define_help, parser)
+        case "manual":
+            from trizone.cli.guidance.manual import define_manual as define
         case "completion":
             from trizone.cli.guidance.commands import define_completion
 

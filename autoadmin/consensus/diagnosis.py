@@ -22,6 +22,6 @@ def why_no_leader(own: MemberInfo, others: Mapping[str, MemberInfo | None]) -> s
         return (
             "a majority of the members lost their state. Bring a lost disk back, or stop all members, move the folder "
             "`state` out of the data directory of every member, and start them again. If storage nodes are lost too, "
-            "run `trizone cluster recover` instead (see docs/running/disasters.md)."
+            "run `trizone cluster recover` instead (see `trizone manual disasters`)."
         )
     return "all members answer, but no election succeeds. Check their logs for full or slow disks, or too little CPU."

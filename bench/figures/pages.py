@@ -110,7 +110,9 @@ def _headline(record: Record) -> list[str]:
             rows |= tables.headline_rows(record.sections[name].figures)
             size = record.sections[name].setup.size
             methods.setdefault(_rounds(size, f" of {size.headline_s:g} s"), []).append(title)
-    table = markdown_table("compared with", ["concurrent gets", "concurrent puts", "Trizone's worst"], rows)
+    table = markdown_table(
+        "compared with", ["concurrent gets", "concurrent puts", "lowest ratio, and its request"], rows
+    )
     legend = " ".join(f"For {_listed(titles)}, each figure is {method}." for method, titles in methods.items())
     return [*([table.rstrip(), _wrapped(legend)] if rows else []), *problems, *_warnings(record)]
 

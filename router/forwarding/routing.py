@@ -100,7 +100,8 @@ class RegionRouting:
         del self._handlers[region]
         _log.warning(
             "A request that is signed for %s came to the endpoint of %s, and is handled in that region. "
-            'To serve requests where they are signed for, set forward_regions to "on"; see docs/using/one-endpoint.md.',
+            'To serve requests where they are signed for, set forward_regions to "on"; '
+            "see `trizone manual one-endpoint`.",
             region.decode(),
             self._settings.region,
         )

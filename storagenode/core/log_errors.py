@@ -57,5 +57,5 @@ class LogContradicted(LogBroken):
         super().__init__(
             f"the other replicas of {which} have lost acknowledged writes, and have gone on without "
             f"them. Keep this node's data folder, which has the only copy. If both other zones run, go on too: "
-            f"{LogCorrupt.REMEDY}. Otherwise see docs/running/disks.md"
+            f"{LogCorrupt.REMEDY}. Otherwise see `trizone manual disks`"
         )

@@ -1,7 +1,9 @@
 """Each way to install Trizone serves a table, also in a project whose modules are named like Trizone's packages."""
 
 import os
+import re
 import shlex
+import subprocess
 import sys
 import sysconfig
 import venv
@@ -52,6 +54,14 @@ def test_up():
         finally:
             up.terminate()
 """
+MOTO_SUITE = """
+import boto3, moto
+
+@moto.mock_aws
+def test_no_tables():
+    assert boto3.client("dynamodb", "us-east-1").list_tables()["TableNames"] == []
+"""
+ONLY_THE_TOOLS_PLUGIN = {"PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"}
 
 
 def build(form, source):
@@ -81,6 +91,9 @@ def check_users_project(python, folder, *tests):
     importable = f"from importlib.util import find_spec; print(list(filter(find_spec, {FOLDERS})))"
     assert run(python, "-c", importable, cwd=folder) == "[]\n"
     assert run(python, "-m", "trizone", "--version", cwd=folder) == f"trizone {PROJECT['version']}\n"
+    contents = run(python, "-m", "trizone", "manual", cwd=folder)
+    assert contents.startswith("# The Trizone manual")
+    assert f"The files are in {folder.parent.resolve()}/" in contents
     for name in FOLDERS:
         (folder / f"{name}.py").write_text("OWNER = 'user'\n")
     (folder / "test_project.py").write_text(USERS_TESTS)
@@ -97,6 +110,8 @@ def test_the_wheel_has_every_file_and_serves_a_table(tmp_path):
     sources = [path for path in built_from() if path.split("/")[0] in PACKAGES and not path.endswith((".md", ".c"))]
     with zipfile.ZipFile(wheel) as archive:
         assert {"trizone/" + path.removeprefix("trizone/") for path in sources} <= {*archive.namelist()}
+        pages = [path.removeprefix("docs/") for path in built_from() if path.startswith("docs/") and path[-3:] == ".md"]
+        assert {f"trizone/manual/{path}" for path in pages} <= {*archive.namelist()}
         archive.extractall(*tmp_path.glob("environment/lib/*/site-packages"))
     check_users_project(python, tmp_path / "project", "fixture", "cluster")
 
@@ -131,6 +146,32 @@ def test_make_up_needs_neither_links_nor_a_compiler(uv_works, tmp_path):
     run(source / ".venv/bin/pip", "check", cwd=source)
     (packages / "libraries.pth").write_text(sysconfig.get_path("purelib"))  # for pytest and boto3
     check_users_project(source / ".venv/bin/python", tmp_path / "project", "cluster", "up" if uv_works else "fixture")
+
+
+@pytest.mark.slow
+@pytest.mark.timeout(600)
+@pytest.mark.parametrize("form", ["wheel", "git"])
+def test_the_readmes_tool_runs_a_suite_and_its_advice_adds_the_console(form, tmp_path):
+    """Uses the package registry. The machine's default Python comes first on the PATH."""
+    source, programs = copy_sources(tmp_path / "source", links=True), tmp_path / "bin"
+    origin = git_url(source) if form == "git" else build(form, source)
+    path = os.pathsep.join((os.environ["PATH"], str(Path(sys.executable).parent)))
+    variables = {"PATH": path, "UV_TOOL_DIR": str(tmp_path / "tools"), "UV_TOOL_BIN_DIR": str(programs)}
+    variables |= {"UV_PYTHON_DOWNLOADS": "never", "UV_NO_BUILD_PACKAGE": "orjson"}
+    (options,) = re.findall(r"`uv (tool install .*?) path/to/trizone`", (ROOT / "README.md").read_text())
+    run(*UV, *options.split(), origin, cwd=tmp_path, **variables)
+
+    (tmp_path / "test_suite.py").write_text(MOTO_SUITE)
+    python = environment(tmp_path / "project")
+    suite = [python, "-m", "pytest", "test_suite.py"]
+    output = run(programs / "trizone", "run", "--pytest", "--ci", "--", *suite, cwd=tmp_path, **ONLY_THE_TOOLS_PLUGIN)
+    assert "Trizone served 1 request" in output
+
+    refused = subprocess.run([programs / "trizone", "up", "--console"], cwd=tmp_path, capture_output=True, text=True)
+    uv, *words = shlex.split(refused.stderr.partition("Run: ")[2])
+    assert uv == "uv"
+    run(*UV, *words, cwd=tmp_path, **variables)
+    run(tmp_path / "tools/trizone/bin/python", "-c", "import nicegui", cwd=tmp_path)
 
 
 @pytest.mark.slow

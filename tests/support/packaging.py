@@ -39,7 +39,7 @@ def copy_sources(folder: Path, *, links: bool) -> Path:
 
 def built_from() -> list[str]:
     """The paths of the files that an installation needs."""
-    names = (*PACKAGES, "pyproject.toml", "constraints.txt", "README.md", "LICENSE", "Makefile", "tools")
+    names = (*PACKAGES, "pyproject.toml", "constraints.txt", "README.md", "LICENSE", "Makefile", "tools", "docs")
     return [path for path in repository_files() if path.split("/")[0] in names and path not in LINKS]
 
 

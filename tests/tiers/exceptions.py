@@ -15,6 +15,7 @@ EXCEPTIONS = {
         "tests/integration/test_dependency_ranges.py::*",
         "tests/integration/test_packaging.py::test_every_python_gets_wheels_of_all_that_make_up_needs",
         "tests/integration/test_packaging.py::test_make_up_needs_neither_links_nor_a_compiler",
+        "tests/integration/test_packaging.py::test_the_readmes_tool_runs_a_suite_and_its_advice_adds_the_console",
     ),
     CONTAINERS: ("tests/compose/*", "tests/kubernetes/*"),
     ENDURANCE: (

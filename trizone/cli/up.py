@@ -147,7 +147,7 @@ def _add_options(up: Parser) -> None:
         action="append",
         default=[],
         metavar="NAME=VALUE",
-        help="apply a setting of docs/running/configuration.md to all processes that have it (default: none)",
+        help="apply a setting to all processes that have it; see 'trizone manual configuration' (default: none)",
     )
     add("--console", action="store_true", help="also serve the web console, for this machine's browsers")
     add_console_port(up)

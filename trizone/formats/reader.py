@@ -46,12 +46,19 @@ def read_rows(
         yield error_row(line + 1, error, malformed=True, text="{}; the rest of the file is skipped")
 
 
-def missing_library(file_format: str | None) -> str | None:
-    """Say what to install, if this process cannot read the format."""
+def missing_extra(file_format: str | None) -> tuple[str, str] | None:
+    """If this process cannot read the format, return the beginning of a sentence about that, and the lacking extra."""
     if file_format == "ION" and not (find_spec("amazon") and find_spec("amazon.ion")):
-        return "Ion imports need amazon-ion: install C and C++ compilers, then pip install it in Trizone's environment"
+        return "Ion imports need amazon-ion, which C and C++ compilers build for", "ion"
     if file_format == "XLSX" and not find_spec("openpyxl"):
-        return "Workbooks need the extra 'excel': run pip install openpyxl in Trizone's environment, or save as CSV"
+        return "Unless you save them as CSV, workbooks need", "excel"
+    return None
+
+
+def missing_library(file_format: str | None) -> str | None:
+    """Say what to install, if this process cannot read the format. It names no path, so clients may see it."""
+    if missing := missing_extra(file_format):
+        return "{} the extra trizone[{}]; see `trizone manual install#extras`".format(*missing)
     return None
 
 

@@ -127,4 +127,4 @@ def test_other_shells_get_a_valid_script(shell, capsys):
 def test_completion_names_its_missing_library(monkeypatch, capsys):
     monkeypatch.setitem(sys.modules, "shtab", None)
     assert main(["completion", "bash"]) == 2
-    assert "pip install shtab" in capsys.readouterr().err
+    assert "pip install 'shtab>=" in capsys.readouterr().err

@@ -173,7 +173,7 @@ def test_a_damaged_workbook_and_a_missing_library_are_named(monkeypatch):
     strict = workbook(1, replace=(b'<worksheet xmlns="http://schemas.openxml', b'<worksheet xmlns="urn:strict:'))
     assert "Strict Open XML" in values(strict, "XLSX")[0][0]
     monkeypatch.setitem(sys.modules, "openpyxl", None)
-    assert "pip install openpyxl" in values(b"", "XLSX")[0][0]
+    assert "trizone[excel]" in values(b"", "XLSX")[0][0]
 
 
 @pytest.mark.parametrize("cell", ["'+4915", "null"])

@@ -38,9 +38,9 @@ def _completion(build: ParserFactory, arguments: argparse.Namespace) -> None:
     try:
         import shtab
     except ImportError:
-        raise CommandError(
-            "Completion needs the extra trizone[completion]: run pip install shtab in Trizone's environment."
-        ) from None
+        from trizone.toolkit.local.extras import needs_extra
+
+        raise CommandError(needs_extra("Completion needs", "completion")) from None
     top = build(None)
     paths = {"DIR": shtab.DIRECTORY} | dict.fromkeys(("FILE", "FOLDER", "SOURCE", "PROGRAM"), shtab.FILE)
     for command in top.walk():

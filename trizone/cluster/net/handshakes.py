@@ -14,7 +14,7 @@ from typing import Final
 
 LOG_INTERVAL_S: Final = 60.0
 """The least time between two lines about one cause."""
-TRUST_TABLE: Final = "docs/using/clients.md#trusting-the-clusters-authority"
+TRUST_TABLE: Final = "`trizone manual clients#trusting-the-clusters-authority`"
 TRYING_PROTOCOL: Final = "trizone-trying-tls"
 """A command offers this application protocol (ALPN) when it tries whether a port speaks TLS. That is no mistake."""
 
@@ -42,7 +42,7 @@ _EXPLANATIONS: Final = {
     HandshakeCause.UNTRUSTED: f"the client does not trust the certificate. {_TRUST}",
     HandshakeCause.EXPIRED: (
         "the client finds the certificate expired or not yet valid. Check its clock, and renew the certificate as "
-        "docs/running/certificates.md shows."
+        "`trizone manual certificates` shows."
     ),
     HandshakeCause.CLOSED: (
         "the client closed the connection once it had the certificate. Unless it is a health check, it probably does "
@@ -51,7 +51,7 @@ _EXPLANATIONS: Final = {
     HandshakeCause.PLAINTEXT: "the client sent plain text to a port with TLS. Begin its endpoint with {secure}://.",
     HandshakeCause.UNEXPECTED_TLS: (
         "the client began TLS at a port without it. Begin its endpoint with {plain}://, or turn TLS on as "
-        "docs/running/security.md shows."
+        "`trizone manual security` shows."
     ),
     HandshakeCause.PROTOCOL: "the client shares no version or cipher of TLS with this port. It needs TLS 1.2 or newer.",
     HandshakeCause.TIMEOUT: "the client stopped answering. Check its load, and whether large packets get lost.",

@@ -29,10 +29,11 @@ from trizone.data_tools.loading.survey import FileSurvey
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.values import canonical_value
 from trizone.errors import CommandError
-from trizone.formats.reader import missing_library
+from trizone.formats.reader import missing_extra
 from trizone.formats.rows import FileRow, Findings, Format
 from trizone.formats.sheets.columns import columns_for
 from trizone.toolkit.client.router_client import RouterClient
+from trizone.toolkit.local.extras import needs_extra
 from trizone.toolkit.terminal.progress import NO_STATUS, ProgressCallback, ProgressEvent
 from trizone.toolkit.terminal.text import counted
 
@@ -51,8 +52,8 @@ def import_path(
             reporter.archive = (str(content), str(path))
             source = find_source(content, options.name, FORCED.get(options.format or ""), options.schema, reporter)
             for kind in {kind for _, kind in source.files}:
-                if advice := missing_library(kind):
-                    raise CommandError(f"{advice}.")
+                if missing := missing_extra(kind):
+                    raise CommandError(needs_extra(*missing))
             for flag in options.unused_by({kind for _, kind in source.files}):
                 reporter.warn(f"{flag} is not used, because it is for another format than that of {path}.")
             return _Import(client, source, options).run()

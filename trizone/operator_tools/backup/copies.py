@@ -72,7 +72,7 @@ def open_archive(settings: Settings) -> Iterator[ObjectStore]:
     try:
         store = ConfiguredStorage(settings).archive
         if store is None:
-            raise CommandError("These settings name no archive; see docs/running/backups.md.")
+            raise CommandError("These settings name no archive; see `trizone manual backups`.")
         if (folder := archive_folder(settings.archive)) and os.path.isfile(folder):
             raise CommandError(f"The archive {settings.archive} cannot be used: it is a file, not a folder.", code=1)
         yield store

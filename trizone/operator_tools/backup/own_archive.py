@@ -28,7 +28,7 @@ class MissingFolderError(StoreUnavailableError):
     def __init__(self, root: str) -> None:
         super().__init__(
             f"it lacks {root_prefix(root)}marker, so this cluster's backups cannot be read. Check the setting archive "
-            "and its mount, and see docs/running/backups.md"
+            "and its mount, and see `trizone manual backups`"
         )
 
 

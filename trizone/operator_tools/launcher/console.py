@@ -24,16 +24,9 @@ _PRIVILEGED_PORT_MAX: Final = 1023
 def check_installed() -> None:
     """Raise CommandError unless the console's optional dependency is installed."""
     if find_spec("nicegui") is None:
-        raise CommandError(f"The console needs the extra trizone[console]. {_how_to_install(Path(sys.prefix))}")
+        from trizone.toolkit.local.extras import needs_extra
 
-
-def _how_to_install(environment: Path) -> str:
-    """Return the advice for this Python environment. uv and pipx each leave a file in those that they manage."""
-    if (environment / "uv-receipt.toml").exists():
-        return "Run uv tool install --force 'path/to/trizone[console]', with the path of Trizone's repository."
-    if (environment / "pipx_metadata.json").exists():
-        return "Run pipx install --force 'path/to/trizone[console]', with the path of Trizone's repository."
-    return "In Trizone's repository, run tools/install console, or pip install '.[console]' in your own environment."
+        raise CommandError(needs_extra("The console needs", "console"))
 
 
 class ConsoleListener:

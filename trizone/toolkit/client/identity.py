@@ -71,9 +71,9 @@ def _from_sdk(profile: str | None, region: str | None) -> Identity:
     try:
         from botocore.session import Session
     except ImportError:
-        raise CommandError(
-            "AWS credentials need the extra trizone[aws]: in Trizone's repository, run pip install '.[aws]'."
-        ) from None
+        from trizone.toolkit.local.extras import needs_extra
+
+        raise CommandError(needs_extra("AWS credentials need", "aws")) from None
     return SdkIdentity(lambda: Session(profile=profile), region)
 
 

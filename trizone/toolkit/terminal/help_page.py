@@ -65,7 +65,7 @@ def help_page(
     sections["Examples"] = list(_example_lines(command.prog))
     if subcommands:
         asking = command.prog.replace("trizone", "trizone help", 1)
-        advice = f"Run '{asking} COMMAND' for a command's options and examples. The manual begins at docs/README.md."
+        advice = f"Run '{asking} COMMAND' for a command's options and examples. 'trizone manual' shows the manual."
         sections["Learn more"] = _wrapped(advice, width, "  ", "  ")
 
     heading = f"\x1b[{BOLD}m{{}}:\x1b[0m" if has_colours() else "{}:"

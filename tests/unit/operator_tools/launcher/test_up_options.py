@@ -69,7 +69,7 @@ def test_printed_commands_are_quoted():
     lines = greeting(started, UpOptions(data, detach=True)).splitlines()
     assert [shlex.split(line)[-1] for line in lines if "--data" in line] == [str(data)] * 4
     assert [shlex.split(line)[1] for line in lines if "BUNDLE" in line] == [f"AWS_CA_BUNDLE={data}/certs/ca.pem"]
-    assert "docs/using/clients.md#trusting-the-clusters-authority" in lines
+    assert "`trizone manual clients#trusting-the-clusters-authority`" in lines
 
 
 @pytest.mark.parametrize("has_other_files", [False, True])

@@ -19,7 +19,7 @@ _TERRAFORM: Final = (
     'This is a Terraform or OpenTofu project; point that tool at Trizone instead. In its provider "aws", set '
     'endpoints {{ dynamodb = "{endpoint}" }}, any access_key and secret_key, and skip_credentials_validation, '
     "skip_metadata_api_check and skip_requesting_account_id to true. Then apply the tables with -target, in a state "
-    "of their own. A block for all served APIs is in docs/using/getting-started.md."
+    "of their own. `trizone manual getting-started` has a block for all served APIs."
 )
 _PULUMI: Final = (
     "This is a Pulumi project; point Pulumi at Trizone instead. In a stack of its own, run `pulumi config set --path "
