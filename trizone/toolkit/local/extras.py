@@ -46,7 +46,7 @@ def install_command(extra: str, wanted: Iterable[str], installed: metadata.Distr
     if is_of_uv and origin:
         return ["uv", "tool", "install", "--force", "--python", "{}.{}".format(*sys.version_info), *origin]
     if is_of_pipx and origin:
-        return ["pipx", "install", "--force", *origin]  # it keeps the environment's Python
+        return ["pipx", "install", "--force", "--python", str(Path(sys.executable).resolve()), *origin]
     lines = filter(None, map(_OF_AN_EXTRA.fullmatch, installed.requires or ()))
     libraries = [line["requirement"].strip() for line in lines if line["extra"] == extra]
     if is_of_pipx:

@@ -1,6 +1,7 @@
 """The advice for a missing extra fits the installation, and needs no clone."""
 
 import json
+import os
 import shlex
 import sys
 from importlib.metadata import PathDistribution
@@ -19,6 +20,7 @@ Requires-Dist: shtab>=1.14; extra == "completion"
 """
 UV, PIPX, PLAIN = "uv-receipt.toml", "pipx_metadata.json", "pyvenv.cfg"
 UV_TOOL = "uv tool install --force --python {}.{}".format(*sys.version_info)
+PIPX_TOOL = f"pipx install --force --python {shlex.quote(os.path.realpath(sys.executable))}"
 GIT = {"url": "https://example.com/trizone", "vcs_info": {"vcs": "git", "commit_id": "abc"}}
 TAG = {"url": "file://{folder}", "vcs_info": {"vcs": "git", "requested_revision": "v1"}, "subdirectory": "db"}
 GONE = {"url": "file:///removed/trizone.whl", "archive_info": {}}
@@ -43,7 +45,7 @@ def advice(folder, marker, origin):
         (UV, {"url": "https://example.com/t.whl"}, f"{UV_TOOL} 'trizone[aws,console] @ https://example.com/t.whl'"),
         (UV, {"url": "file://{folder}/my%20clone", "dir_info": {}}, UV_TOOL + " '{folder}/my clone[aws,console]'"),
         (UV, {"url": "file://{folder}", "dir_info": {"editable": True}}, UV_TOOL + " --editable {folder}[aws,console]"),
-        (PIPX, GIT, "pipx install --force 'trizone[aws,console] @ git+https://example.com/trizone'"),
+        (PIPX, GIT, f"{PIPX_TOOL} 'trizone[aws,console] @ git+https://example.com/trizone'"),
         (PIPX, GONE, "pipx inject trizone 'nicegui<5,>=4.2'"),
         (PLAIN, GIT, "{python} -m pip install 'nicegui<5,>=4.2'"),
         (PLAIN, None, "{python} -m pip install 'nicegui<5,>=4.2'"),
