@@ -40,7 +40,6 @@ if TYPE_CHECKING:
 
 __all__ = ["Cluster"]
 
-_NOT_ON_WINDOWS = "Trizone does not run natively on Windows: use its container image, or install it in WSL."
 _OLDEST_PYTHON = (3, 14)
 _OPTIONAL_MODULES = ("_bz2", "_ctypes", "_lzma", "_ssl", "_zstd", "zlib")
 """Services need these, and CPython is built without each whose library the builder lacks."""
@@ -56,8 +55,10 @@ def _lacking(module: str) -> str:
 
 def _why_unable_to_run() -> str:
     """Return why this platform or Python cannot run Trizone and what to do, or "" if it can."""
+    if not __path__:  # `trizone run --pytest` has loaded the portable modules, and its own Python runs the server
+        return ""
     if sys.platform == "win32":
-        return _NOT_ON_WINDOWS
+        return "Trizone does not run natively on Windows: use its container image, or install it in WSL."
     if sys.version_info < _OLDEST_PYTHON:  # installers refuse it, so a clone was updated under its environment
         return (
             f"Trizone now needs Python 3.14, and {sys.prefix} has {sys.version.split()[0]}. "
@@ -69,8 +70,7 @@ def _why_unable_to_run() -> str:
 def __getattr__(name: str) -> Any:
     """Import `Cluster` lazily, so that the command line starts faster."""
     if name == "Cluster":
-        # Under `trizone run --pytest` the package has no path, and the next import explains that.
-        if __path__ and (reason := _why_unable_to_run()):
+        if reason := _why_unable_to_run():
             raise RuntimeError(reason)
         from trizone.cluster.runtime.imports import without_garbage_collection
 

@@ -18,7 +18,7 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from trizone import _NOT_ON_WINDOWS
+from trizone import _why_unable_to_run
 
 if TYPE_CHECKING:
     from trizone.dax import Dax
@@ -118,8 +118,8 @@ def _redirect_if_asked(config: pytest.Config, arguments: object) -> None:
     if given and "trizone_check" not in enabled:
         raise pytest.UsageError(f"--trizone-{min(given).replace('_', '-')} needs --trizone-check.")
     if enabled and not config.pluginmanager.has_plugin(_SUITE):
-        if sys.platform == "win32":
-            raise pytest.UsageError(_NOT_ON_WINDOWS)
+        if reason := _why_unable_to_run():
+            raise pytest.UsageError(reason)
         if not hasattr(pytest, "StashKey"):
             raise pytest.UsageError(f"--trizone needs pytest 7.0 or later, and this is pytest {pytest.__version__}.")
         from trizone.testing.redirect import pytest_hooks

@@ -39,11 +39,19 @@ def test_a_command_in_the_old_environment_of_an_updated_clone_advises_make_up():
     assert "has 3.11.2. Run `make up`" in line
 
 
-@pytest.mark.parametrize("package", ["trizone", "trizone.cluster"])
-def test_a_cluster_in_a_test_says_the_same(package):
-    assert errors_of(OLD, f"from {package} import Cluster")[-1].startswith(
-        "RuntimeError: Trizone now needs Python 3.14"
-    )
+@pytest.mark.parametrize(
+    "use",
+    [
+        "from trizone import Cluster",
+        "from trizone.cluster import Cluster",
+        "import trizone.suite; trizone.suite.install()",
+        "import pytest; sys.exit(pytest.main(['-p', 'trizone', '--trizone', '--noconftest', 'absent']))",
+    ],
+)
+def test_the_tools_for_tests_say_the_same(use, monkeypatch):
+    monkeypatch.setenv("PYTEST_DISABLE_PLUGIN_AUTOLOAD", "1")
+    *_, last = filter(None, errors_of("sys.modules['_zstd'] = None", use))
+    assert "was built without zstd," in last
 
 
 @pytest.mark.parametrize("name", ["__init__.py", "__main__.py"])

@@ -17,6 +17,7 @@ from json import dumps, loads
 from os import getpid  # a test's patch of os.getpid must not look like a fork
 from typing import Any, ClassVar, Final, Literal, TypeAlias
 
+from trizone import _why_unable_to_run
 from trizone.testing.redirect.connections import ServerConnections
 from trizone.toolkit.local.parent import PARENT_VARIABLE, import_path
 
@@ -41,6 +42,8 @@ class ServerProcess:
     """The Python and the PYTHONPATH of Trizone's installation, if that is not in this process's environment."""
 
     def __init__(self, *, strict: bool, repairs: bool = False) -> None:
+        if reason := _why_unable_to_run():
+            raise RuntimeError(reason)
         self.is_strict = strict
         self.repairs = repairs
         self._start()
