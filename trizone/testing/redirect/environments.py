@@ -10,15 +10,15 @@ import os
 import shutil
 import tempfile
 from collections.abc import Callable, Iterator, Mapping
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager
 from functools import partial
-from ipaddress import ip_address
 from pathlib import Path
 from typing import Any, Final, TypeAlias
 from urllib.parse import urlsplit
 
 from trizone.testing.redirect.own_clusters import is_own_cluster
 from trizone.testing.redirect.patches import Patches
+from trizone.testing.redirect.workers import is_loopback, redirect_workers
 from trizone.toolkit.local.aws_environment import (
     CREDENTIAL_FILES,
     DUMMY_KEY,
@@ -60,8 +60,10 @@ class ChildEnvironments:
         self._warn = warn
         self._defaults = dict(keys)
         self._exported: set[str] = set()
+        self._has_own_cluster = False
         for module, function, position in _STARTERS:
             patches.wrap(module, function, partial(self._start, position))
+        redirect_workers(patches, endpoint, self._worker_changes)
 
     def export(self) -> None:
         """Update the variables that children inherit, also those that C code starts.
@@ -82,14 +84,14 @@ class ChildEnvironments:
         self.export()
 
     @contextmanager
-    def paused(self) -> Iterator[None]:
-        """Leave the endpoints of the block's children alone."""
-        before = self.is_active
-        self.is_active = False
+    def beside_own_cluster(self) -> Iterator[None]:
+        """Let the block's children keep any endpoint on loopback, for a test that has a cluster of its own."""
+        before = self._has_own_cluster
+        self._has_own_cluster = True
         try:
             yield
         finally:
-            self.is_active = before
+            self._has_own_cluster = before
 
     def _start(self, position: int | None, original: _Method, *arguments: Any, **keywords: Any) -> Any:
         """Call one of the `_STARTERS`, with the variables added to its `env` or to the inherited environment."""
@@ -102,6 +104,10 @@ class ChildEnvironments:
             self.export()
         return original(*arguments, **keywords)
 
+    def _worker_changes(self) -> dict[str, str]:
+        self._warn_of_lost_endpoints(os.environ)
+        return self._changes(os.environ)
+
     def _completed(self, environment: Mapping[Any, Any]) -> dict[str, str]:
         texts = {os.fsdecode(name): os.fsdecode(value) for name, value in environment.items()}
         self._warn_of_lost_endpoints(texts)
@@ -112,10 +118,16 @@ class ChildEnvironments:
         missing = {name: value for name, value in self._defaults.items() if name not in environment}
         if not self.is_active:
             return missing
+        if self._has_own_cluster:  # the run's own variables must not outrank the test's AWS_ENDPOINT_URL
+            own = {(name, self._endpoint) for name in ENDPOINT_VARIABLES}
+            environment = dict(environment.items() - own)
         named = _named_endpoint(environment, ENDPOINT_VARIABLES[0])
         redirected = redirection(environment, named if self._is_trizones(named) else self._endpoint, self._defaults)
-        kept = self._other_local_endpoints(environment) if _keeps_endpoints(environment) else {}
+        kept = self._other_local_endpoints(environment) if self._keeps_endpoints(environment) else {}
         return missing | redirected | kept
+
+    def _keeps_endpoints(self, environment: Mapping[str, str]) -> bool:
+        return self._has_own_cluster or environment.get(KEEP_VARIABLE, os.environ.get(KEEP_VARIABLE)) == "1"
 
     def _is_trizones(self, url: str) -> bool:
         """Return whether the URL leads to the test server, one of its keys or regions, or a test's own `Cluster`."""
@@ -124,10 +136,10 @@ class ChildEnvironments:
     def _other_local_endpoints(self, environment: Mapping[str, str]) -> dict[str, str]:
         """Return the endpoints on loopback that are not Trizone's, by variable."""
         named = {variable: _named_endpoint(environment, variable) for variable in ENDPOINT_VARIABLES}
-        return {variable: url for variable, url in named.items() if _is_loopback(url) and not self._is_trizones(url)}
+        return {variable: url for variable, url in named.items() if is_loopback(url) and not self._is_trizones(url)}
 
     def _warn_of_lost_endpoints(self, environment: Mapping[str, str]) -> None:
-        if self.is_active and not _keeps_endpoints(environment):
+        if self.is_active and not self._keeps_endpoints(environment):
             for url in self._other_local_endpoints(environment).values():
                 address = urlsplit(url).netloc.rpartition("@")[2]
                 self._warn(
@@ -137,17 +149,6 @@ class ChildEnvironments:
 
 def _named_endpoint(environment: Mapping[str, str], variable: str) -> str:
     return environment.get(variable) or environment.get("AWS_ENDPOINT_URL", "")
-
-
-def _keeps_endpoints(environment: Mapping[str, str]) -> bool:
-    return environment.get(KEEP_VARIABLE, os.environ.get(KEEP_VARIABLE)) == "1"
-
-
-def _is_loopback(url: str) -> bool:
-    with suppress(ValueError):
-        host = urlsplit(url).hostname or ""
-        return host == "localhost" or ip_address(host).is_loopback
-    return False
 
 
 @contextmanager

@@ -20,7 +20,7 @@ if TYPE_CHECKING:
     from trizone.faults import Faults
 
 OWN_CLUSTERS: Final = frozenset(("trizone", "trizone_cluster", "trizone_dax"))
-"""The fixtures that give a test a cluster of its own. Such a test runs as it would without the option."""
+"""The fixtures that give a test a cluster of its own. Such a test gets no seed or reset on the test server."""
 SEED: Final = "trizone_seed"
 PLUGIN: Final = pytest.StashKey["SuitePlugin"]()
 
@@ -47,7 +47,7 @@ class SuitePlugin:
                 if self._resets or seed or "trizone_client" in request.fixturenames:
                     stack.enter_context(self._run.tables.temporary_tables())
             else:
-                stack.enter_context(self._run.without_endpoint_variables())
+                stack.enter_context(self._run.beside_own_cluster())
             stack.callback(self._run.end_faults, request.node.nodeid)
             yield
 

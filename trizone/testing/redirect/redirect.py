@@ -31,9 +31,9 @@ from trizone.testing.redirect.definition_sites import definition_site
 from trizone.testing.redirect.lifetimes import is_mocking
 from trizone.testing.redirect.own_clusters import is_own_cluster
 from trizone.testing.redirect.patches import Patches
+from trizone.testing.redirect.workers import SERVICES, proxy_unless_for
 from trizone.toolkit.local.aws_environment import IGNORES_ENDPOINTS
 
-SERVICES: Final = ("dynamodb", "streams.dynamodb")
 AWS_DOMAINS: Final = (".amazonaws.com", ".amazonaws.com.cn", ".api.aws")
 MOTO_STUBBER: Final = "moto.core.botocore_stubber"
 ENDPOINT_FROM_VARIABLE: Final = "ConfiguredEndpointProvider._get_endpoint_url_environment_service"
@@ -152,7 +152,7 @@ class Redirect:
         return hasattr(request, "trizone_seconds") and request.url.startswith(f"{self._server.endpoint}/")
 
     def _proxy_for(self, original: _Method, configuration: Any, url: str) -> Any:
-        return None if url.startswith(f"{self._server.endpoint}/") else original(configuration, url)
+        return proxy_unless_for(self._server.endpoint, original, configuration, url)
 
     def _hide(self, original: _Method, provider: Any) -> Any:
         """Return the endpoint that a client would have without the run's variables, which are for child processes."""

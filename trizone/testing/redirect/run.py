@@ -8,8 +8,8 @@ from __future__ import annotations
 
 import os
 import sys
-from collections.abc import Callable, Iterator, Sequence
-from contextlib import ExitStack, contextmanager, suppress
+from collections.abc import Callable, Sequence
+from contextlib import AbstractContextManager, ExitStack, suppress
 from typing import ClassVar, Final
 
 from trizone.testing.redirect.child import ServerProcess
@@ -111,11 +111,9 @@ class SuiteRun:
             return str(self._redirect.region)
         return str(regions[0]) if regions else region_in(os.environ)
 
-    @contextmanager
-    def without_endpoint_variables(self) -> Iterator[None]:
-        """Undo the variables during the block, for a test that points its child processes at a cluster of its own."""
-        with self._children.paused(), changed_environment(self._redirect.hidden):
-            yield
+    def beside_own_cluster(self) -> AbstractContextManager[None]:
+        """Return a block in which a test may point its child processes at a cluster of its own, or anything local."""
+        return self._children.beside_own_cluster()
 
     def end_faults(self, test: str) -> None:
         """End the faults of this test, and note those that no request has met."""

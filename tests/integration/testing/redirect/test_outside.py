@@ -28,6 +28,12 @@ def test_it():
 """
 
 
+@pytest.mark.rotating
+def test_the_workers_of_a_project_without_trizone_are_redirected(tmp_path):
+    output = run_suite(tmp_path, *RUN, "--", "sh", "-c", f"{WITHOUT_TRIZONE} workers.py -k 'ordinary or nested'")
+    assert "2 passed" in output, output
+
+
 @pytest.mark.extended
 def test_a_project_gets_only_the_plugin(tmp_path):
     (tmp_path / "test_it.py").write_text(USES_THE_SERVER)
