@@ -6,7 +6,12 @@ import os
 import shutil
 from collections.abc import Sequence
 from datetime import datetime, timedelta
+from ipaddress import ip_address
 from pathlib import Path
+
+from cryptography import x509
+from cryptography.hazmat.primitives import hashes, serialization
+from cryptography.hazmat.primitives.asymmetric import ec
 
 from trizone.cluster.net.grpc_security import Security
 from trizone.cluster.net.grpc_transport import GrpcTransport
@@ -65,3 +70,21 @@ def bundle(target: Path, *sources: str | Path) -> str:
     draft.write_bytes(b"".join(Path(source).read_bytes() for source in sources))
     draft.replace(target)
     return str(target)
+
+
+def plain_authority(folder: Path) -> tuple[str, str]:
+    """Write ca.pem without key usage, as `openssl req -x509` does. Return the certificate and key of 127.0.0.1."""
+    top_key, key = ec.generate_private_key(ec.SECP256R1()), ec.generate_private_key(ec.SECP256R1())
+    pem, day = serialization.Encoding.PEM, timedelta(days=1)
+
+    def issued(name, own_key, extension):
+        names = [x509.Name.from_rfc4514_string(f"CN={each}") for each in ("authority", name)]
+        builder = x509.CertificateBuilder(*names, own_key.public_key(), len(name), now() - day, now() + day)
+        return builder.add_extension(extension, critical=True).sign(top_key, hashes.SHA256()).public_bytes(pem)
+
+    address = x509.SubjectAlternativeName([x509.IPAddress(ip_address("127.0.0.1"))])
+    secret = key.private_bytes(pem, serialization.PrivateFormat.PKCS8, serialization.NoEncryption())
+    (folder / "ca.pem").write_bytes(issued("authority", top_key, x509.BasicConstraints(True, None)))
+    (folder / "server.pem").write_bytes(issued("server", key, address))
+    (folder / "server-key.pem").write_bytes(secret)
+    return str(folder / "server.pem"), str(folder / "server-key.pem")

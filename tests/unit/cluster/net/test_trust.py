@@ -1,53 +1,40 @@
-"""A private authority without the extensions that strict verification demands is trusted, and nothing else is."""
+"""HTTPS clients trust the distribution's authorities, whichever store the Python's own OpenSSL reads."""
 
-import asyncio
+import socket
 import ssl
-from datetime import UTC, datetime, timedelta
 
 import pytest
-from cryptography import x509
-from cryptography.hazmat.primitives import hashes
-from cryptography.hazmat.primitives.asymmetric import ec
-from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
 
-from tests.support.sources import ROOT, python_files
-from trizone.cluster.net.trust import trusting
+from tests.support.certificates import Authority, plain_authority
+from tests.support.fakes.s3 import scripted
+from trizone.cluster.net import trust
 
 
-def issue(path, name, extension, issuer=None):
-    """Write a certificate that has this one extension, with its key. Return its name and key."""
-    subject, key = x509.Name.from_rfc4514_string(f"CN={name}"), ec.generate_private_key(ec.SECP256R1())
-    issuer_name, issuer_key = issuer or (subject, key)
-    now, day = datetime.now(UTC), timedelta(days=1)
-    builder = x509.CertificateBuilder(issuer_name, subject, key.public_key(), 1, now - day, now + day)
-    certificate = builder.add_extension(extension, critical=False).sign(issuer_key, hashes.SHA256())
-    private = key.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption())
-    path.write_bytes(certificate.public_bytes(Encoding.PEM) + private)
-    return subject, key
+@pytest.fixture
+def server(tmp_path, monkeypatch):
+    """A server whose authority is only in the system's bundle. Another distribution's is missing, and one is empty."""
+    for name in ("SSL_CERT_FILE", "SSL_CERT_DIR"):
+        monkeypatch.delenv(name, raising=False)
+    (tmp_path / "empty").touch()
+    monkeypatch.setattr(trust, "SYSTEM_BUNDLES", [tmp_path / name for name in ("missing", "empty", "ca.pem")])
+    with scripted(str, plain_authority(tmp_path)) as served:
+        yield served
 
 
-async def test_a_plain_authority_verifies_its_server_by_name(tmp_path):
-    ours, other, served = (tmp_path / name for name in ("ours", "other", "served"))
-    authority = issue(ours, "ours", x509.BasicConstraints(True, None))
-    issue(other, "other", x509.BasicConstraints(True, None))
-    issue(served, "db", x509.SubjectAlternativeName([x509.DNSName("db")]), authority)
-    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
-    context.load_cert_chain(served)
-
-    async def connect(trusted, name):
-        _, writer = await asyncio.open_connection(*server.sockets[0].getsockname(), ssl=trusted, server_hostname=name)
-        writer.close()
-
-    async with await asyncio.start_server(lambda _, writer: writer.close(), "127.0.0.1", 0, ssl=context) as server:
-        await connect(trusting(str(ours)), "db")
-        strict = ssl.create_default_context(cafile=ours)
-        for trusted, name in ((trusting(str(other)), "db"), (trusting(str(ours)), "another"), (strict, "db")):
-            with pytest.raises(ssl.SSLCertVerificationError):
-                await connect(trusted, name)
+def shake_hands(context, server):
+    with context.wrap_socket(socket.create_connection(server.server_address), server_hostname="127.0.0.1") as secure:
+        return secure.getpeercert()["issuer"]
 
 
-def test_no_client_takes_the_strict_default():
-    paths = python_files("trizone", "router", "storagenode", "autoadmin")
-    assert [each for each in paths if "create_default_context" in (ROOT / each).read_text()] == [
-        "trizone/cluster/net/trust.py"
-    ]
+def test_the_systems_authorities_are_trusted(server):
+    assert shake_hands(trust.trusting(), server) == ((("commonName", "authority"),),)
+
+
+@pytest.mark.parametrize("way", ["setting", "SSL_CERT_FILE", "SSL_CERT_DIR"])
+def test_named_authorities_replace_the_systems(server, tmp_path, monkeypatch, way):
+    (other := tmp_path / "other").mkdir()
+    file = str(Authority(other).folder / "ca.pem")
+    if way != "setting":
+        monkeypatch.setenv(way, file if way == "SSL_CERT_FILE" else str(other))
+    with pytest.raises(ssl.SSLCertVerificationError):
+        shake_hands(trust.trusting(file if way == "setting" else ""), server)
