@@ -46,7 +46,7 @@ MAY_IMPORT = {
 LAYERS = {
     "trizone": "dynamo replication cluster formats api router storagenode autoadmin replicator "
     "toolkit cache data_tools operator_tools testing scenario console cli",
-    "trizone.cluster": "wire system runtime catalog security objects net identity encryption archive timekeeping "
+    "trizone.cluster": "wire system runtime catalog security net objects identity encryption archive timekeeping "
     "clients monitoring faults requests blocks consumer",
     "trizone.api": "http shapes partiql tables scaling stacks",
     "trizone.router": "core queueing forwarding jobs reads tables transactions streams backups transfers items "

@@ -9,12 +9,15 @@ import struct
 from collections.abc import Mapping
 from contextlib import suppress
 from functools import cache
-from typing import Final, NamedTuple
+from typing import TYPE_CHECKING, Final, NamedTuple
 from urllib.parse import urlsplit
 
 import httptools
 
 from trizone.cluster.net.trust import trusting
+
+if TYPE_CHECKING:
+    from trizone.cluster.net.http_proxy import HttpProxy
 
 CONNECT_S: Final = 5.0
 IDLE_S: Final = 1.5
@@ -55,9 +58,19 @@ def _system_trust() -> ssl.SSLContext:
 
 
 class HttpClient:
-    """Requests to the server at `url`, whose path is the `prefix`. It follows no redirect and uses no proxy."""
+    """Requests to the server at `url`, whose path is the `prefix`. It follows no redirect.
 
-    def __init__(self, url: str, trusted: ssl.SSLContext | None = None, answer_bytes_max: int | None = None) -> None:
+    It uses no proxy but the given one.
+    """
+
+    def __init__(
+        self,
+        url: str,
+        trusted: ssl.SSLContext | None = None,
+        answer_bytes_max: int | None = None,
+        proxy: HttpProxy | None = None,
+    ) -> None:
+        self._proxy = proxy
         self._answer_bytes_max = answer_bytes_max or ANSWER_BYTES_MAX
         parts = urlsplit(url)
         self.url, self.authority, self.prefix = url.rstrip("/"), parts.netloc, parts.path.rstrip("/")
@@ -70,12 +83,13 @@ class HttpClient:
     ) -> HttpAnswer:
         """The answer within `seconds` of connecting. `path` and `headers` are printable ASCII. Raises HttpError."""
         fields = {"host": self.authority, **headers, "content-length": str(len(body))}
-        lines = [f"{method} {path} HTTP/1.1", *(f"{name}: {value}" for name, value in fields.items())]
-        assert all(line.isascii() and line.isprintable() for line in lines), "text must not act as a header"
+        if self._proxy and not self._tls:
+            path, fields = f"http://{self.authority}{path}", fields | self._proxy.headers
+        head = _head(method, path, fields)
         connection, is_reusable = await self._connect(), False
         try:
             async with asyncio.timeout(seconds):
-                connection.writer.writelines(("\r\n".join((*lines, "", "")).encode(), body))
+                connection.writer.writelines((head, body))
                 answer, is_reusable = await _Response().read(connection.reader, self._answer_bytes_max)
                 return answer
         except TimeoutError:
@@ -109,10 +123,36 @@ class HttpClient:
             connection.writer.transport.abort()
         try:
             async with asyncio.timeout(CONNECT_S):
+                if self._proxy:
+                    return await self._connect_through(self._proxy)
                 return _HttpStreams(*await asyncio.open_connection(*self._address, ssl=self._tls, limit=READ_BYTES))
-        except (OSError, UnicodeError) as error:
+        except (OSError, UnicodeError, EOFError, asyncio.LimitOverrunError) as error:
             reason = getattr(error, "strerror", "") or str(error) or "no connection in time"
             raise HttpError(f"{self.url} cannot be reached: {reason}", was_sent=False) from None
+
+    async def _connect_through(self, proxy: HttpProxy) -> _HttpStreams:
+        """Connect to the proxy. For HTTPS, have it open a tunnel to the server."""
+        tls = (self._tls or _system_trust()) if proxy.has_tls else None
+        reader, writer = await asyncio.open_connection(proxy.host, proxy.port, ssl=tls, limit=READ_BYTES)
+        if self._tls:
+            host, port = self._address
+            target = f"[{host}]:{port}" if ":" in str(host) else f"{host}:{port}"
+            try:
+                writer.write(_head("CONNECT", target, {"host": target, **proxy.headers}))
+                status = (await reader.readuntil(b"\r\n\r\n")).partition(b" ")[2][:3]
+                if not status.startswith(b"2"):
+                    raise ConnectionError(f"the proxy refuses it with the status {status.decode()}")
+                await writer.start_tls(self._tls, server_hostname=host)
+            except BaseException:
+                writer.transport.abort()
+                raise
+        return _HttpStreams(reader, writer)
+
+
+def _head(method: str, target: str, fields: Mapping[str, str]) -> bytes:
+    lines = [f"{method} {target} HTTP/1.1", *(f"{name}: {value}" for name, value in fields.items())]
+    assert all(line.isascii() and line.isprintable() for line in lines), "text must not act as a header"
+    return "\r\n".join((*lines, "", "")).encode()
 
 
 class _Response:

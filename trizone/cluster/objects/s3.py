@@ -1,29 +1,26 @@
 """A bucket of an S3-compatible server as an object store.
 
-It wraps the library obstore, and translates its errors. *Ambient* credentials come from the environment or from a
-metadata service instead of Trizone's settings. A key's *segments* are its parts between slashes.
+It wraps the library obstore, and translates its errors. Only listings are Trizone's own (`s3_listing.py`). A key's
+*segments* are its parts between slashes.
 """
 
 from __future__ import annotations
 
-import asyncio
 import contextlib
-import html
-import logging
-import os
 import re
-from collections.abc import AsyncIterator, Iterable, Iterator
+from collections.abc import AsyncIterator, Iterator
 from datetime import timedelta
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from obstore import exceptions
 from obstore.store import S3Store
 
-from trizone.cluster.objects.s3_listing import list_page
+from trizone.cluster.objects.s3_errors import bucket_error, refusal_in
+from trizone.cluster.objects.s3_keys import ambient_problem
+from trizone.cluster.objects.s3_listing import S3Listing
 from trizone.cluster.objects.store import (
     AccessDeniedError,
-    NoSuchBucketError,
     NoSuchKeyError,
     ObjectInfo,
     ObjectStoreError,
@@ -32,22 +29,9 @@ from trizone.cluster.objects.store import (
     folder_of,
     is_valid_key,
 )
-from trizone.cluster.security.signing import SigningKey
 from trizone.cluster.settings import Settings
 
-if TYPE_CHECKING:
-    from obstore import ObjectMeta
-
-_AMBIENT_SOURCES = (
-    ("AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"),
-    ("AWS_WEB_IDENTITY_TOKEN_FILE", "AWS_ROLE_ARN"),
-    ("AWS_CONTAINER_CREDENTIALS_RELATIVE_URI",),
-    ("AWS_CONTAINER_CREDENTIALS_FULL_URI", "AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE"),
-)
-"""The variables of each source that obstore tries before the instance metadata service (object_store, builder.rs)."""
 _CHECKSUM_WANTED = re.compile(r"<Message>[^<]*(content-md5|checksum)", re.IGNORECASE)
-
-_log = logging.getLogger(__name__)
 
 
 class S3ObjectStore:
@@ -57,7 +41,7 @@ class S3ObjectStore:
     """
 
     def __init__(self, settings: Settings, bucket: str, prefix: str = "", kms_key: str | None = None) -> None:
-        self._problem = _ambient_problem() if settings.s3_ambient_credentials else ""
+        self._problem = ambient_problem() if settings.s3_ambient_credentials else ""
         options = _credentials(settings)
         if kms_key is not None:
             options |= {"server_side_encryption": "aws:kms"} | ({"sse_kms_key_id": kms_key} if kms_key else {})
@@ -77,7 +61,7 @@ class S3ObjectStore:
         with _translated():
             self._opened = self._open()
         self._sends_checksums = False
-        self._settings, self._bucket, self._root = settings, bucket, f"{prefix}/" if prefix else ""
+        self._listing, self._root = S3Listing(settings, bucket), f"{prefix}/" if prefix else ""
 
     @property
     def _store(self) -> S3Store:
@@ -114,71 +98,26 @@ class S3ObjectStore:
             return bytes(await result.bytes_async())
 
     async def list(self, prefix: str = "") -> AsyncIterator[ObjectInfo]:
-        """The matching objects. obstore lists by whole segments, so the rest of the prefix is a filter.
+        """The matching objects, without the empty ones that only mark a folder.
 
-        One key with an empty segment fails a listing. Then only the subfolders that match are entered. If that fails
-        too, the server is asked for the full prefix.
+        The server is asked for the prefix's whole segments, because a bucket's policy need not allow anything longer.
         """
-        folder, listed = folder_of(prefix), set()
-        for way in (self._under, self._by_subfolder, self._by_full_prefix):
-            try:
-                async for each in way(folder, prefix):
-                    if each.key not in listed:
-                        listed.add(each.key)
-                        yield each
-            except _OddKeyError:
-                # Give up if no way is left. The last one signs its own requests, so it needs to know the credentials.
-                if way == self._by_full_prefix or (way == self._by_subfolder and _known_key(self._settings) is None):
-                    raise
-            else:
-                return
-
-    async def _under(self, folder: str, prefix: str) -> AsyncIterator[ObjectInfo]:
-        with _translated():
-            async for page in self._store.list(folder or None, chunk_size=500):
-                for each in _matching(page, prefix):
-                    yield each
-
-    async def _by_subfolder(self, folder: str, prefix: str) -> AsyncIterator[ObjectInfo]:
-        with _translated():
-            level = await self._store.list_with_delimiter_async(folder or None)
-        for each in _matching(level["objects"], prefix):
-            yield each
-        for name in level["common_prefixes"]:
-            if name.startswith(prefix):
-                async for each in self._under(name, prefix):
-                    yield each
-
-    async def _by_full_prefix(self, _: str, prefix: str) -> AsyncIterator[ObjectInfo]:
-        key, token = _known_key(self._settings), ""
-        assert key is not None
-        ask = partial(list_page, self._settings, key, self._bucket, self._root + prefix)
-        while True:
-            with _translated():
-                page, token = await asyncio.to_thread(ask, token)
-            for each in page:
-                name = each.key.removeprefix(self._root).removesuffix("" if each.size else "/")  # a folder's marker
+        if self._problem:
+            raise AccessDeniedError(self._problem)
+        folder = folder_of(prefix)
+        async with contextlib.aclosing(self._listing.objects(self._root + (folder and f"{folder}/"))) as objects:
+            async for each in objects:
+                if not each.key.startswith(self._root + prefix) or (each.key.endswith("/") and not each.size):
+                    continue
+                name = each.key.removeprefix(self._root)
                 if not is_valid_key(name):
-                    raise _OddKeyError(f"A key cannot be listed; rename it, or choose a longer prefix: {name!r}")
+                    raise ObjectStoreError(f"A key cannot be listed; rename it, or choose a longer prefix: {name!r}")
                 yield each._replace(key=name)
-            if not token:
-                return
 
     async def delete(self, key: str) -> None:
         """Delete the object if it exists."""
         with contextlib.suppress(NoSuchKeyError), _translated():
             await self._store.delete_async(checked_key(key))
-
-
-class _OddKeyError(ObjectStoreError):
-    # A listing has met a key that is not valid here, such as one with an empty segment.
-    pass
-
-
-def _matching(page: Iterable[ObjectMeta], prefix: str) -> Iterator[ObjectInfo]:
-    for each in page:
-        if each["path"].startswith(prefix):
-            yield ObjectInfo(each["path"], each["size"], (each["e_tag"] or "").strip('"'))
 
 
 def _credentials(settings: Settings) -> dict[str, Any]:
@@ -196,28 +135,6 @@ def _credentials(settings: Settings) -> dict[str, Any]:
     }
 
 
-def _known_key(settings: Settings) -> SigningKey | None:
-    """The key in use, unless obstore fetches it from a service."""
-    if not settings.s3_ambient_credentials:
-        return SigningKey(settings.s3_access_key_id, settings.s3_secret_access_key, settings.s3_region, "s3")
-    access_key, secret, token = (os.environ.get(name, "") for name in (*_AMBIENT_SOURCES[0], "AWS_SESSION_TOKEN"))
-    return SigningKey(access_key, secret, settings.s3_region, "s3", token) if access_key and secret else None
-
-
-def _ambient_problem() -> str:
-    """Return why obstore must not fall back to the instance's role, or "" if there is no problem.
-
-    obstore itself ignores AWS_EC2_METADATA_DISABLED and AWS_PROFILE.
-    """
-    if any(all(map(os.environ.get, names)) for names in _AMBIENT_SOURCES):
-        return ""
-    if os.environ.get("AWS_EC2_METADATA_DISABLED", "").lower() == "true":
-        return "s3_ambient_credentials finds no credentials in the environment, and AWS_EC2_METADATA_DISABLED is true"
-    if os.environ.get("AWS_PROFILE"):
-        _log.warning("s3_ambient_credentials does not read AWS_PROFILE, and uses the instance's role")
-    return ""
-
-
 @contextlib.contextmanager
 def _translated() -> Iterator[None]:
     try:
@@ -227,28 +144,16 @@ def _translated() -> Iterator[None]:
 
 
 def _error_of(error: Exception) -> ObjectStoreError:
-    """Translate an error of obstore. A failed listing has no error type of its own, so its text decides."""
+    """Translate an error of obstore. Several have no type of their own, so their text decides."""
     text = " ".join(str(error).partition("Debug source")[0].split())
-    if "<Code>NoSuchBucket<" in text:
-        return NoSuchBucketError("The specified bucket does not exist (Service: Amazon S3; Status Code: 404)")
-    if any(sign in text for sign in ("Received redirect without LOCATION", "PermanentRedirect", "HeaderMalformed")):
-        return ObjectStoreError("The bucket is in another region; set s3_region and s3_endpoint to that region's")
-    if "contained empty path segment" in text or "contained illegal character sequence" in text:
-        return _OddKeyError(f"A key cannot be listed; rename it, or choose a longer prefix: {text[-400:]}")
+    if of_bucket := bucket_error(text):
+        return of_bucket
     if isinstance(error, FileNotFoundError | exceptions.NotFoundError):
         return NoSuchKeyError(text[:500])
     if isinstance(error, exceptions.PermissionDeniedError | exceptions.UnauthenticatedError) or "403 Forbidden" in text:
-        return AccessDeniedError(_refusal_in(text))
+        return AccessDeniedError(refusal_in(text))
     if isinstance(error, ValueError | exceptions.InvalidPathError) or (
         "400 Bad Request" in text and "RequestTimeout" not in text
     ):
         return ObjectStoreError(text[:500])
     return StoreUnavailableError(text[:500])
-
-
-def _refusal_in(text: str) -> str:
-    """Return the message and code of S3's error document. Its other elements may quote the request's credentials."""
-    code, message = re.search(r"<Code>([\w.]{1,100})<", text), re.search(r"<Message>([^<]{1,500})", text)
-    cause = html.unescape(message[1]) if message else "Access Denied"
-    named = f"; Error Code: {code[1]}" if code else ""
-    return f"{cause} (Service: Amazon S3; Status Code: 403{named})"

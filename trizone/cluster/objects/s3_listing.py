@@ -1,58 +1,129 @@
-"""ListObjectsV2 with a prefix that ends inside a segment, which obstore cannot send.
+"""Lists a bucket with ListObjectsV2, and refuses a listing that is not complete.
 
-The library obstore lists only whole folders, such as `data/` for the prefix `data/2024-`, and fails on any malformed
-key in them. s3.py falls back on this hand-made request after two such listings have failed.
+obstore cannot do this. It takes any well-formed XML for a last page, even an error, and it fails on a malformed key
+anywhere in the folder. Callers delete what a listing does not protect, and import only what it names.
 """
 
 from __future__ import annotations
 
+import asyncio
+import ssl
+from collections.abc import AsyncGenerator
 from contextlib import closing
+from functools import cached_property
 from hashlib import sha256
-from http.client import HTTPConnection, HTTPException, HTTPSConnection
-from typing import Final
-from urllib.parse import quote, urlencode, urlsplit
+from typing import Final, NamedTuple
+from urllib.parse import quote, unquote_plus, urlencode
 from xml.etree import ElementTree
 
-from trizone.cluster.objects.store import ObjectInfo
+from trizone.cluster.net.http_client import HttpAnswer, HttpClient, HttpError
+from trizone.cluster.net.http_proxy import proxy_for
+from trizone.cluster.net.trust import trusting
+from trizone.cluster.objects.s3_errors import error_of_answer
+from trizone.cluster.objects.s3_keys import S3Keys
+from trizone.cluster.objects.store import ObjectInfo, ObjectStoreError, StoreUnavailableError
 from trizone.cluster.runtime.clock import SystemClock
-from trizone.cluster.security.signing import SigningKey, signed_headers
+from trizone.cluster.security.signing import signed_headers
 from trizone.cluster.settings import Settings
 
-_PAGE_BYTES_MAX: Final = 16 << 20
+RETRY_PAUSES_S: Final = (0.1, 0.4)
+_TIMEOUT_S: Final = 120.0
 _NO_BODY: Final = sha256().hexdigest()
 
 
-def list_page(
-    settings: Settings, key: SigningKey, bucket: str, prefix: str, token: str
-) -> tuple[list[ObjectInfo], str]:
-    """Return the objects of one page, and the token of the next or "". Blocks. Raises OSError and ValueError.
+class ListingPage(NamedTuple):
+    """The objects of one answer. `token` asks for the next page, and is empty on the last."""
 
-    Without an access key, the request is not signed.
-    """
-    url = urlsplit(settings.s3_endpoint)
-    path = f"{url.path.rstrip('/')}/{quote(bucket)}"
-    fields = ({"continuation-token": token} if token else {}) | {"list-type": "2", "prefix": prefix}
-    query, headers = urlencode(fields, quote_via=quote), {"host": url.netloc}
-    if key.access_key:
-        headers["x-amz-content-sha256"] = _NO_BODY
-        # obstore signs by the machine's clock, and the server has just accepted two of its listings.
-        headers = signed_headers(key, SystemClock().signing_time(), "GET", f"{path}?{query}", headers, b"")
+    objects: list[ObjectInfo]
+    token: str
+
+
+class S3Listing:
+    """Lists one bucket at `s3_endpoint`, through the proxy that the environment names."""
+
+    def __init__(self, settings: Settings, bucket: str) -> None:
+        self._endpoint, self._bucket = settings.s3_endpoint, bucket
+        self._clock = SystemClock()  # obstore signs by the machine's clock too
+        self._keys = S3Keys(settings, self._clock, self._client)
+
+    async def objects(self, prefix: str) -> AsyncGenerator[ObjectInfo]:
+        """Yield the objects that the server lists for the prefix. Raises ObjectStoreError, also after some of them."""
+        token, used_tokens = "", set()
+        with closing(self._client(self._endpoint)) as client:
+            while token not in used_tokens:
+                used_tokens.add(token)
+                objects, token = await self._page_with_retries(client, prefix, token)
+                for each in objects:
+                    yield each
+                if not token:
+                    return
+        raise StoreUnavailableError("The listing is incomplete: the server repeats a page")
+
+    @cached_property
+    def _trusted(self) -> ssl.SSLContext:
+        return trusting()
+
+    def _client(self, url: str) -> HttpClient:
+        try:
+            return HttpClient(url, self._trusted if url.startswith("https:") else None, proxy=proxy_for(url))
+        except ValueError as error:
+            raise ObjectStoreError(str(error)) from error
+
+    async def _page_with_retries(self, client: HttpClient, prefix: str, token: str) -> ListingPage:
+        for pause_s in RETRY_PAUSES_S:
+            try:
+                return await self._page(client, prefix, token)
+            except StoreUnavailableError as error:
+                if isinstance(error.__cause__, HttpError) and error.__cause__.past_limit:
+                    raise
+            await asyncio.sleep(pause_s)
+        return await self._page(client, prefix, token)
+
+    async def _page(self, client: HttpClient, prefix: str, token: str) -> ListingPage:
+        # XML cannot hold every character of a key, so the server is asked to encode the keys.
+        fields = {"continuation-token": token, "encoding-type": "url", "list-type": "2", "prefix": prefix}
+        query = urlencode({name: value for name, value in fields.items() if value}, quote_via=quote)
+        try:
+            answer = await self._get(client, f"{client.prefix}/{quote(self._bucket)}?{query}")
+        except HttpError as error:
+            raise StoreUnavailableError(str(error)) from error
+        if answer.status != 200:
+            raise error_of_answer(answer.status, answer.body.decode(errors="replace"))
+        return parse_page(answer.body)
+
+    async def _get(self, client: HttpClient, path: str) -> HttpAnswer:
+        key, headers = await self._keys.current(), {"host": client.authority}
+        if key.access_key:
+            headers["x-amz-content-sha256"] = _NO_BODY
+            headers = signed_headers(key, self._clock.signing_time(), "GET", path, headers, b"")
+        if not all(value.isascii() and value.isprintable() for value in headers.values()):
+            raise ObjectStoreError("The access key for S3 or its token has a character that no request can carry")
+        return await client.request("GET", path, headers, b"", _TIMEOUT_S)
+
+
+def parse_page(body: bytes) -> ListingPage:
+    """Parse an answer with the status 200. Raises StoreUnavailableError unless it is a whole page of a listing."""
     try:
-        with closing((HTTPSConnection if url.scheme == "https" else HTTPConnection)(url.netloc, timeout=120)) as server:
-            server.request("GET", f"{path}?{query}", headers=headers)
-            response = server.getresponse()
-            body = response.read(_PAGE_BYTES_MAX)
-        if response.status != 200:
-            raise OSError(f"{response.status} {response.reason}: {body[:400].decode(errors='replace')}")
-        page = ElementTree.fromstring(body)
-    except (HTTPException, ElementTree.ParseError) as error:
-        raise OSError(f"The listing is damaged: {error!r}") from error
-    token = page.findtext("{*}NextContinuationToken", "")
-    if page.tag.rpartition("}")[2] == "Error" or (page.findtext("{*}IsTruncated") == "true" and not token):
-        raise OSError(f"The listing is incomplete: {body[:400].decode(errors='replace')}")
-    return list(map(_object, page.iterfind("{*}Contents"))), token
+        return _page_in(ElementTree.fromstring(body))
+    except (ElementTree.ParseError, LookupError, ValueError) as error:
+        raise StoreUnavailableError(f"The listing is incomplete: {str(error)[:200]}") from error
 
 
-def _object(entry: ElementTree.Element) -> ObjectInfo:
+def _page_in(root: ElementTree.Element) -> ListingPage:
+    name = root.tag.rpartition("}")[2]
+    if name == "Error" or root.find("{*}Error") is not None:
+        raise ValueError(f"the server has sent the error {root.findtext('.//{*}Code', '')!r}")
+    if name != "ListBucketResult":
+        raise ValueError(f"the server has sent a document of the kind {name!r}")
+    token = root.findtext("{*}NextContinuationToken", "")
+    if not token and root.findtext("{*}IsTruncated", "false").strip().lower() != "false":
+        raise ValueError("a page is truncated, but does not name the next one")
+    is_encoded = root.findtext("{*}EncodingType") == "url"
+    return ListingPage([_object_in(entry, is_encoded) for entry in root.iterfind("{*}Contents")], token)
+
+
+def _object_in(entry: ElementTree.Element, is_encoded: bool) -> ObjectInfo:
     key, size, etag = (entry.findtext("{*}" + name, "") for name in ("Key", "Size", "ETag"))
-    return ObjectInfo(key, int(size), etag.strip('"'))
+    if not (key and size.strip().isdecimal()):
+        raise ValueError("an entry lacks its key or size")
+    return ObjectInfo(unquote_plus(key) if is_encoded else key, int(size), etag.strip('"'))
