@@ -21,7 +21,9 @@ from trizone.cluster.catalog.splits import shown_name
 from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.catalog.witnesses import witnessed_names
 from trizone.cluster.features import Feature
+from trizone.cluster.process import StartError
 from trizone.cluster.runtime.file_kinds import exists, is_dir
+from trizone.cluster.runtime.lmdb_build import require_bundled_lmdb
 from trizone.cluster.runtime.local_disk import LocalDisk
 from trizone.cluster.settings import StorageNodeSettings
 from trizone.dynamo.digits import saturated
@@ -60,6 +62,10 @@ def recover(arguments: argparse.Namespace) -> None:
     """Show what the node holds or, with --partition and --unsafe, make these replicas lead alone."""
     settings = _settings(arguments.data, arguments.config, arguments.node)
     orders = [_order(text) for text in arguments.partition or ()]
+    try:
+        require_bundled_lmdb()
+    except StartError as error:
+        raise CommandError(str(error)) from None
     if arguments.accept_loss and not arguments.unsafe:  # opening the log would cut off its damaged end
         _warn_of_journals(load_catalog(LocalDisk(), settings.data))
         raise CommandError(LOSS_WARNING, code=1)
