@@ -56,7 +56,11 @@ async def install_folder(machines, host, code=0):
 
 async def reload_balancer(operator):
     """Step 5."""
-    await operator.shell("cp servers/haproxy/haproxy.cfg /etc/haproxy; systemctl reload haproxy")
+    await operator.shell(
+        "cp servers/haproxy/haproxy.cfg /etc/haproxy; "
+        "find servers/haproxy -name '*.conf' -exec install -D -m 644 -t /etc/systemd/system/haproxy.service.d {} +; "
+        "systemctl daemon-reload; systemctl reload haproxy"
+    )
 
 
 def first_key(operator):

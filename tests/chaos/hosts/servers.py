@@ -98,7 +98,7 @@ class Servers(Deployment):
 
     async def start_balancer(self) -> None:
         """Step 6."""
-        (self.machines[BALANCER].root / "etc/haproxy/haproxy.cfg").write_text(block(INSTALL, "haproxy", "listen"))
+        (self.machines[BALANCER].root / "etc/haproxy/haproxy.cfg").write_text(block(INSTALL, "haproxy", "resolvers"))
         await self.machines[BALANCER].shell("systemctl reload haproxy")
 
     def erase_disks(self, *hosts: str) -> None:

@@ -73,7 +73,7 @@ def test_haproxy_starts_although_names_do_not_resolve(tmp_path, is_generated):
     require("haproxy")
     (by_hand,) = blocks(page("docs/running/by-hand.md"), "haproxy")
     settings = generated(SMALL)["haproxy/haproxy.cfg"].decode() if is_generated else dedent(by_hand)
-    (tmp_path / "haproxy.cfg").write_text(settings)
+    (tmp_path / "haproxy.cfg").write_text(settings.replace(" haproxy\n", " root\n"))  # only a package adds that user
     checked = isolated("haproxy -c -f haproxy.cfg", tmp_path)  # its network has no name server
     assert checked.returncode == 0, checked.stderr
     assert checked.stderr.count("could not resolve") == 3

@@ -27,7 +27,7 @@ from trizone.cluster.system.files import sync_directory
 from trizone.errors import CommandError, explaining_os_errors
 from trizone.operator_tools.servers.cluster_secrets import make_admin, make_cluster_file, write_private
 from trizone.operator_tools.servers.layout import PlacedProcess, ServerLayout, lay_out
-from trizone.operator_tools.servers.neighbours import haproxy_settings, prometheus_settings
+from trizone.operator_tools.servers.neighbours import WAIT_FOR_NAMES, haproxy_settings, prometheus_settings
 from trizone.operator_tools.servers.servers_file import ServersFile
 from trizone.operator_tools.servers.settings_files import settings_files
 from trizone.operator_tools.servers.units import shipped, unit_files
@@ -164,7 +164,7 @@ class ServersFolder:
         haproxy = haproxy_settings(layout, file.endpoint_port, file.settings.get("timer_scale", 1))
         folders = {
             **{self._hosts / host: files for host, files in servers.items()},
-            self._root / "haproxy": {"haproxy.cfg": haproxy.encode()},
+            self._root / "haproxy": {"haproxy.cfg": haproxy.encode(), "wait-for-names.conf": WAIT_FOR_NAMES.encode()},
             self._root / "prometheus": {name: text.encode() for name, text in prometheus.items()},
         }
         changed = [folder for folder, files in folders.items() if _update(folder, files)]
