@@ -27,6 +27,7 @@ from trizone.formats.templates.stack import PENDING, StackTemplate, TemplateErro
 from trizone.testing.handlers.attachment import function_of, stream_of, table_of
 from trizone.testing.handlers.definition import RESERVED_VARIABLES, Handler, find_handler
 from trizone.testing.handlers.follower import Subscription
+from trizone.testing.handlers.interpreters import project_packages, python_for_function
 from trizone.testing.handlers.launch import node_libraries
 from trizone.testing.handlers.layers import Layer, open_layer
 from trizone.testing.handlers.sources import SUFFIXES, Build, choose_code, entry_point, handler_file
@@ -157,7 +158,7 @@ class _DeployedTemplate:
         has_code = layers or handler_file(code.name, code.folder, "python") or any(handler.folder.glob("*.py"))
         if function.runtime == "python" and not has_code:
             raise SetupError(f"{handler.folder} has no code for the handler {function.handler}.")
-        return replace(
+        handler = replace(
             handler,
             timeout_s=function.timeout_s,
             variables=function.environment,
@@ -166,6 +167,17 @@ class _DeployedTemplate:
             lambda_runtime=function.lambda_runtime if function.lambda_runtime not in ("nodejs", "python") else "",
             memory_mb=function.memory_mb,
         )
+        if function.runtime == "python" and not self._arguments.interpreter:
+            return self._with_fitting_python(function, handler)
+        return handler
+
+    def _with_fitting_python(self, function: TemplateHandler, handler: Handler) -> Handler:
+        """Return the handler with the Python that its packages or its `Runtime` ask for."""
+        bundles = [*(folder for folder, _ in function.build.outputs), *(layer.folder for layer in handler.layers)]
+        python = python_for_function(handler.folder, self._loaded.folder.resolve(), bundles, handler.lambda_runtime)
+        if python.warning:
+            say(f"The function {function.logical_id} {python.warning}")
+        return replace(handler, interpreter=python.program, libraries=handler.libraries + python.libraries)
 
     def _layers(self, function: TemplateHandler, scratch: Path) -> Iterator[Layer]:
         for number, (path, prefix) in enumerate(function.layers):
@@ -180,7 +192,7 @@ class _DeployedTemplate:
         outputs = dict.fromkeys(folder.resolve() for folder, _ in function.build.outputs)
         if function.runtime == "python":
             yield from outputs
-            yield from self._loaded.folder.resolve().glob(".venv/lib/python3*/site-packages")
+            yield from project_packages(self._loaded.folder)
         else:
             yield from (each / "node_modules" for each in outputs)
             if function.inline_code is not None or outputs:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import os
 import shutil
-import sys
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
@@ -14,6 +13,7 @@ from urllib.parse import urlsplit
 
 from trizone.dynamo.strict import StrictRule
 from trizone.errors import SetupError
+from trizone.testing.handlers.interpreters import default_python
 from trizone.testing.handlers.layers import Layer
 from trizone.testing.handlers.sources import (
     SUFFIXES,
@@ -153,7 +153,7 @@ def find_handler(
         raise SetupError(f"{folder} has no file {module}{kinds} for the handler {name}; build it, or name its folder.")
     if file and _is_utf16(file):
         raise SetupError(f"{file} is saved as UTF-16; save it as UTF-8.")
-    wanted = interpreter or (_python_for(folder) if runtime == "python" else "node")
+    wanted = interpreter or (default_python(folder) if runtime == "python" else "node")
     if (program := shutil.which(wanted)) is None:
         raise SetupError(f"The handler {name} needs the program {wanted}; install it, or name another interpreter.")
     return Handler(name, folder, runtime or "node", os.path.abspath(program), layers=tuple(layers), build=build)
@@ -181,14 +181,3 @@ def _is_utf16(file: Path) -> bool:
     with suppress(OSError), file.open("rb") as opened:
         return opened.read(2) in (b"\xff\xfe", b"\xfe\xff")
     return False
-
-
-def _python_for(folder: Path) -> str:
-    """Return the Python of the folder's virtual environment, of the active one, or Trizone's."""
-    for environment in (folder / ".venv", os.environ.get("VIRTUAL_ENV")):
-        if not environment:
-            continue
-        python = Path(environment, "bin", "python")
-        if os.path.exists(python):
-            return str(python)
-    return sys.executable
