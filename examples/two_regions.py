@@ -11,26 +11,41 @@ replaces it. Any other result gives exit code 1. The table is deleted at the end
 from __future__ import annotations
 
 import argparse
+import json
 import sys
 import time
 import uuid
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
 from typing import Any
+from urllib.request import ProxyHandler, build_opener
 
 import boto3
 
 WAIT_SECONDS = 30.0
 PAUSE_SECONDS = 0.05
 FIRST, SECOND = "us-east-1", "eu-west-1"
+ADVICE = f"Start any two regions together, as with: trizone up --regions {FIRST},{SECOND}"
 
 
-def connect(endpoint: str, region: str) -> Any:
+def region_at(endpoint: str) -> str:
+    """The name of the region at an endpoint, from Trizone's status page. Exits if there is none."""
+    try:
+        with build_opener(ProxyHandler({})).open(
+            f"{endpoint.rstrip('/')}/trizone/status", timeout=WAIT_SECONDS
+        ) as page:
+            return str(json.load(page)["region"])
+    except (OSError, ValueError, KeyError) as error:
+        sys.exit(f"No region answers at {endpoint} ({error}). {ADVICE}")
+
+
+def connect(endpoint: str) -> Any:
     """A boto3 client. Any credentials will do while the cluster does not check them."""
     return boto3.client(
         "dynamodb",
         endpoint_url=endpoint,
-        region_name=region,
+        region_name=region_at(endpoint),
         aws_access_key_id="any",
         aws_secret_access_key="any",
     )
@@ -58,7 +73,10 @@ def make_table(first: Any, second: Any, name: str) -> None:
     )
     first.get_waiter("table_exists").wait(TableName=name, WaiterConfig={"Delay": 1})
     first.put_item(TableName=name, Item={"id": {"S": "old"}, "by": {"S": "before there was a replica"}})
-    first.update_table(TableName=name, ReplicaUpdates=[{"Create": {"RegionName": SECOND}}])
+    try:
+        first.update_table(TableName=name, ReplicaUpdates=[{"Create": {"RegionName": second.meta.region_name}}])
+    except first.exceptions.ClientError as error:
+        sys.exit(f"The table gets no replica in {second.meta.region_name}. {error}\n{ADVICE}")
     until("the second region has the table, with what was in it", lambda: read(second, name, "old") is not None)
 
 
@@ -83,7 +101,7 @@ def conflict(clients: dict[str, Any], name: str) -> str:
         "both regions show the same writer's item",
         lambda: len({read(client, name, "contested") for client in clients.values()}) == 1,
     )
-    winner = read(clients[FIRST], name, "contested")
+    winner = read(next(iter(clients.values())), name, "contested")
     assert winner is not None
     print(f"       the last writer was {winner}")
     return winner
@@ -91,13 +109,15 @@ def conflict(clients: dict[str, Any], name: str) -> str:
 
 def run(first_endpoint: str, second_endpoint: str) -> None:
     """Everything above. Ends the program when something is wrong."""
-    first, second = connect(first_endpoint, FIRST), connect(second_endpoint, SECOND)
-    clients = {FIRST: first, SECOND: second}
+    first, second = connect(first_endpoint), connect(second_endpoint)
+    clients = {client.meta.region_name: client for client in (first, second)}
+    if len(clients) == 1:
+        sys.exit(f"Both endpoints are in {first.meta.region_name}. {ADVICE}")
     name = f"two-regions-{uuid.uuid4()}"
     try:
         make_table(first, second, name)
         winner = conflict(clients, name)
-        loser = SECOND if winner == FIRST else FIRST
+        (loser,) = clients.keys() - {winner}
         clients[loser].put_item(
             TableName=name, Item={"id": {"S": "contested"}, "by": {"S": f"{loser}, who had seen {winner}'s"}}
         )
@@ -108,8 +128,15 @@ def run(first_endpoint: str, second_endpoint: str) -> None:
         second.delete_item(TableName=name, Key={"id": {"S": "contested"}})
         until("a delete in one region deletes in both", lambda: read(first, name, "contested") is None)
     finally:
-        first.update_table(TableName=name, ReplicaUpdates=[{"Delete": {"RegionName": SECOND}}])
-        until("the second region has left the table", lambda: len(_replicas(first, name)) <= 1)
+        remove_table(first, second.meta.region_name, name)
+
+
+def remove_table(first: Any, second_region: str, name: str) -> None:
+    """Delete the replica and the table, as far as they were created."""
+    with suppress(first.exceptions.ResourceNotFoundException):
+        if any(replica["RegionName"] == second_region for replica in _replicas(first, name)):
+            first.update_table(TableName=name, ReplicaUpdates=[{"Delete": {"RegionName": second_region}}])
+            until("the second region has left the table", lambda: len(_replicas(first, name)) <= 1)
         first.delete_table(TableName=name)
 
 
@@ -122,8 +149,8 @@ def _replicas(client: Any, name: str) -> list[Any]:
 def main() -> None:
     """Run against two endpoints."""
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("first", help=f"endpoint of {FIRST}")
-    parser.add_argument("second", help=f"endpoint of {SECOND}")
+    parser.add_argument("first", help="endpoint of one region")
+    parser.add_argument("second", help="endpoint of another region of the same cluster")
     arguments = parser.parse_args()
     run(arguments.first, arguments.second)
 
