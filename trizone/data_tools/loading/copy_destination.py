@@ -20,6 +20,7 @@ from trizone.dynamo.errors import ApiError, suppress_api_errors
 from trizone.dynamo.reasons import Reason
 from trizone.dynamo.table import Throughput
 from trizone.errors import CommandError
+from trizone.toolkit.client.dynamo_client import shown_endpoint
 from trizone.toolkit.client.router_client import RouterClient, client_error
 from trizone.toolkit.terminal.progress import ProgressCallback, ProgressEvent
 
@@ -60,7 +61,9 @@ class CopyDestination:
         """Return the table's description, or raise CommandError if it no longer has this identity."""
         table = self.describe()
         if table is None or identity_of(table) != identity:
-            raise CommandError(f"The table {self.name} at {self.client.endpoint} was deleted during the copy.", code=1)
+            raise CommandError(
+                f"The table {self.name} at {shown_endpoint(self.client)} was deleted during the copy.", code=1
+            )
         return table
 
     def ttl_attribute(self) -> str:

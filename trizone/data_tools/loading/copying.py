@@ -21,7 +21,7 @@ from trizone.data_tools.loading.schema import identity_of, schema_of, warn_of_om
 from trizone.dynamo.definition.spec import TableSpec
 from trizone.dynamo.errors import ApiError
 from trizone.errors import CommandError
-from trizone.toolkit.client.dynamo_client import OUTAGE_FAILURES_MAX
+from trizone.toolkit.client.dynamo_client import OUTAGE_FAILURES_MAX, shown_endpoint
 from trizone.toolkit.client.endpoint_client import EndpointError
 from trizone.toolkit.client.router_client import RouterClient
 from trizone.toolkit.terminal.progress import NO_STATUS, ProgressCallback, ProgressEvent
@@ -200,7 +200,7 @@ class _Copy:
         try:
             existing = existing_schema(self._client, name, schema, append=self._options.append or is_resumed)
         except HasItemsError:
-            problem = f"The table {name} already has items at {self._client.endpoint}, so it was not copied"
+            problem = f"The table {name} already has items at {shown_endpoint(self._client)}, so it was not copied"
             raise CommandError(f"{problem}; {self._advice(plan)}.") from None
         if existing:
             check_key_types(name, existing, schema)
@@ -246,7 +246,7 @@ class _Copy:
                     return progress
                 raise CommandError(
                     f"The source {plan.original} is not the table that {path} was saved for, and {name} has items of "
-                    f"the earlier one; delete {name} at {self._client.endpoint}, or pass --restart --append."
+                    f"the earlier one; delete {name} at {shown_endpoint(self._client)}, or pass --restart --append."
                 )
             if not has_items(self._client, name):
                 if not progress.destination_id:  # the run ended before it could save the new table's id
@@ -256,8 +256,8 @@ class _Copy:
             elif progress.source_id:
                 advice = self._swap_advice(plan, identity_of(table)) or "to write over them, pass --restart --append"
                 raise CommandError(
-                    f"The table {name} at {self._client.endpoint} is not the one that {path} was saved for, and has "
-                    f"items; {advice}."
+                    f"The table {name} at {shown_endpoint(self._client)} is not the one that {path} was saved for, "
+                    f"and has items; {advice}."
                 )
         if progress.destination_id:
             self._warn(f"The earlier copy of {name} is gone, so it starts from the first item.")

@@ -19,6 +19,7 @@ from trizone.data_tools.loading.schema import schema_of
 from trizone.dynamo.definition.spec import TableSpec
 from trizone.dynamo.errors import ApiError
 from trizone.errors import CommandError
+from trizone.toolkit.client.dynamo_client import shown_endpoint
 from trizone.toolkit.client.router_client import RouterClient
 from trizone.toolkit.terminal.progress import ProgressCallback, ProgressEvent
 
@@ -68,7 +69,7 @@ def existing_schema(client: RouterClient, name: str, given: TableSpec | None, *,
         raise CommandError(f"The table {name} exists with another key; choose another --name.")
     if not append and has_items(client, name):
         raise HasItemsError(
-            f"The table {name} already has items at {client.endpoint}; choose another --name, or add --append."
+            f"The table {name} already has items at {shown_endpoint(client)}; choose another --name, or add --append."
         )
     return schema
 

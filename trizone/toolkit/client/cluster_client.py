@@ -127,7 +127,11 @@ class ClusterClient:
         if not addresses:
             raise UnreachableError(f"No router of cluster {settings.cluster_id} is known; name one with --endpoint.")
         routers = [self.router_at(address) for address in addresses]
-        return routers if run else _routers_of_cluster(routers, settings.cluster_id)
+        if run is None:
+            return _routers_of_cluster(routers, settings.cluster_id)
+        for each in routers:
+            each.shared_endpoint = parse_endpoint(run.endpoint)
+        return routers
 
     def router_at(self, address: str) -> RouterClient:
         """Return a client of the cluster's router at host:port. It has not been called yet."""
@@ -163,6 +167,7 @@ class ClusterClient:
         `any_server` also accepts a server that refuses the health check.
         """
         with closing(RouterClient(self.router.probe(any_status=any_server), self.router.variables)) as client:
+            client.shared_endpoint = self.router.shared_endpoint
             try:
                 yield client
             except ApiError as error:

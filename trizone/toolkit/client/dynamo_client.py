@@ -68,6 +68,8 @@ class DynamoClient:
 
     def __init__(self, endpoint: Endpoint, variables: Mapping[str, str] = {}, *, interactive: bool = False) -> None:
         self.endpoint = endpoint
+        self.shared_endpoint: Endpoint | None = None
+        """The endpoint that applications use, if `endpoint` is one router's own port."""
         self.variables = variables
         self._interactive = interactive
         if interactive:
@@ -276,6 +278,11 @@ class DynamoClient:
         if not self.endpoint.scheme:
             trusted.set_alpn_protocols(["http/1.1", TRYING_PROTOCOL])
         return http.client.HTTPSConnection(endpoint.host, endpoint.port, timeout=timeout_s, context=trusted)
+
+
+def shown_endpoint(client: DynamoClient) -> Endpoint:
+    """Return the endpoint by which the user knows the client's cluster. A message about its tables names this one."""
+    return client.shared_endpoint or client.endpoint
 
 
 def client_tls_context(bundle: str) -> ssl.SSLContext:

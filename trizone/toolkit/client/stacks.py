@@ -34,6 +34,7 @@ from trizone.formats.templates.files.loading import LoadedTemplate, LoadOptions,
 from trizone.formats.templates.files.project import fingerprints
 from trizone.formats.templates.names import StackScope
 from trizone.stacks import DeployedStack
+from trizone.toolkit.client.dynamo_client import shown_endpoint
 from trizone.toolkit.client.query_protocol import form_of, result_in
 from trizone.toolkit.client.router_client import ADVICE, RouterClient, client_error, strict_rules_of
 from trizone.toolkit.client.stack_plans import NAME_ADVICE, Members, ProposedChanges, as_foreign, located, proposal_of
@@ -93,7 +94,7 @@ class StackClient:
                 source.cdk_stack, source.stage, place.get("Region"), account, source.parameters, os.environ
             )
             options = replace(options, sam_env=source.sam_env, seed=source.seed, reads_nested=reads_nested)
-            options = replace(options, outputs=cache(self._outputs), endpoint=str(self._router.endpoint))
+            options = replace(options, outputs=cache(self._outputs), endpoint=str(shown_endpoint(self._router)))
             try:
                 loaded = load(source.path, options)
             except TemplateError:
