@@ -11,10 +11,10 @@ from typing import TYPE_CHECKING, NoReturn
 
 import msgspec
 
+from trizone.cli.first_region import client_of_first_region
 from trizone.cluster.monitoring.kept_requests import KeptQuery
 from trizone.cluster.monitoring.request_feed import PATH, FeedCursors, FeedPage, RequestRecord
 from trizone.errors import ClientError, CommandError
-from trizone.toolkit.client import client_for
 from trizone.toolkit.client.target import add_target, parse_endpoint
 from trizone.toolkit.terminal.arguments import Parser
 from trizone.toolkit.terminal.text import counted, printable
@@ -60,7 +60,7 @@ def _show_kept(arguments: argparse.Namespace) -> None:
     from trizone.toolkit.client.kept_records import kept_requests  # late, so that --help is quick
 
     query = KeptQuery(arguments.id or "", arguments.table or "", arguments.slow, arguments.errors)
-    records, problems = kept_requests(client_for(arguments).routers, query)
+    records, problems = kept_requests(client_of_first_region(arguments).routers, query)
     for problem in problems:
         print(printable(problem), file=sys.stderr)
     if not records and arguments.id:
@@ -121,7 +121,7 @@ class Watcher:
 
 def _watch(arguments: argparse.Namespace) -> NoReturn:
     """Print requests until interrupted. Raises ClientError if a router refuses the first poll."""
-    watchers = [Watcher(router) for router in client_for(arguments).routers]
+    watchers = [Watcher(router) for router in client_of_first_region(arguments).routers]
     print("Watching requests; Ctrl-C stops.", file=sys.stderr)
     if not arguments.json:
         print(_LINE.format(*_HEADINGS))

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, get_args
 
 import msgspec
 
+from trizone.cli.first_region import client_of_first_region
 from trizone.dynamo.throughput_limits import Mode
 from trizone.errors import CommandError
 from trizone.toolkit.client import client_for
@@ -29,13 +30,17 @@ def define_throttling(command: Parser) -> None:
 
 
 def _switch(arguments: argparse.Namespace) -> None:
-    """Set the cluster's mode if one is given, then print it and the tables' own settings."""
+    """Set each running region's mode if one is given, then print it and the tables' own settings."""
     from trizone.cluster.clients.commands import Throttling
 
-    mode, tables = client_for(arguments).run(Throttling(arguments.mode))
-    print(f"Throttling: {mode}")
-    for line in sorted(f"Table {name}: {switch}" for name, switch in tables.items()):
-        print(line)
+    regions = client_for(arguments).regions()
+    for region in regions:
+        mode, tables = region.run(Throttling(arguments.mode))
+        if len(regions) > 1:
+            print(f"region {region.settings.region}")
+        print(f"Throttling: {mode}")
+        for line in sorted(f"Table {name}: {switch}" for name, switch in tables.items()):
+            print(line)
 
 
 def throttle_table(arguments: argparse.Namespace) -> None:
@@ -49,7 +54,7 @@ def throttle_table(arguments: argparse.Namespace) -> None:
 def show_hot_keys(arguments: argparse.Namespace) -> None:
     """Print the most used and most throttled keys of a table and its indexes."""
     table = arguments.table
-    found = client_for(arguments).router.hot_keys(table)
+    found = client_of_first_region(arguments).router.hot_keys(table)
     if not found:
         raise CommandError(f"There is no table {table!r}.", code=1)
     if arguments.json:

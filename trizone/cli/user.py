@@ -11,6 +11,7 @@ from datetime import UTC, datetime
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+from trizone.cli.first_region import client_for_action
 from trizone.cluster.runtime.text_files import TextError, decode_text, read_limited
 from trizone.dynamo.access.condition_keys import check_new_denies
 from trizone.dynamo.access.user import (
@@ -191,7 +192,7 @@ def _policy_show(arguments: argparse.Namespace) -> None:
 
 
 def _users(arguments: argparse.Namespace) -> UsersClient:
-    return client_for(arguments).users(arguments.key_file)
+    return client_for_action(arguments).users(arguments.key_file)
 
 
 def _show_key(arguments: argparse.Namespace, key: NewKey | None) -> None:

@@ -61,7 +61,7 @@ def _add_shared_options(command: Parser) -> None:
 
 
 def _sql(arguments: argparse.Namespace) -> None:
-    from trizone.cli.stacks.first_region import client_of_first_region
+    from trizone.cli.first_region import client_of_first_region
 
     shell = _shell(client_of_first_region(arguments), arguments)
     if not _is_interactive(arguments):

@@ -17,7 +17,7 @@ from itertools import chain, count
 from pathlib import Path
 from typing import TextIO
 
-from trizone.cli.stacks.first_region import client_of_first_region
+from trizone.cli.first_region import client_of_first_region
 from trizone.cli.stacks.seeds import wants_seeds
 from trizone.errors import CommandError, RefusedError
 from trizone.stacks import DeployedStack

@@ -9,8 +9,8 @@ from datetime import UTC, datetime
 from typing import Any, NoReturn
 
 from trizone.api.http.messages import IGNORE_INDEX_BUILDS_HEADER
+from trizone.cli.first_region import client_of_first_region
 from trizone.cli.report import print_json
-from trizone.cli.stacks.first_region import client_of_first_region
 from trizone.cluster.runtime.text_files import closest, suggestion
 from trizone.dynamo.definition.spec import TableSpec
 from trizone.dynamo.errors import ApiError
