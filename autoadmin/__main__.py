@@ -95,6 +95,7 @@ async def _serve_from(
         registry.register(FaultMetrics(faults))
         registry.register(ClockMetrics(settings.region, service.time_keeper.state))
         service.expiring_certificates = certificates.expiring
+        service.active_faults = faults.active_faults
         certificates.start(registry, service.time_keeper.process, security.credentials)
         await status.start(settings.metrics_listen)
         _log.info("auto-admin serves at %s", service.address, extra={"metrics": status.address})

@@ -43,6 +43,7 @@ from trizone.cluster.runtime.tasks import Tasks
 from trizone.cluster.security.access import REPLICATOR, ROUTER
 from trizone.cluster.timekeeping.keeper import CALL_TIMEOUT_S as TIME_CALL_TIMEOUT_S
 from trizone.cluster.timekeeping.reporting import is_called
+from trizone.cluster.wire import admin_pb2
 
 ACTIVE_MAX: Final = 100
 LEASES_MAX: Final = 100
@@ -138,6 +139,13 @@ class FaultController:
         now = self._clock.boottime()
         ended = (entry for entry in self._ended.values() if now < entry.recent_until)
         return [entry.fault for entry in (*self._active.values(), *ended)]
+
+    def active_faults(self) -> list[admin_pb2.ActiveFault]:
+        """Return the active faults for the status."""
+        return [
+            admin_pb2.ActiveFault(id=each.id, kind=each.fault.kind, target=each.fault.target, left_s=each.seconds_left)
+            for each in map(self._status, self._active.values())
+        ]
 
     async def close(self) -> None:
         """Cancel the timers, so that no node starts while the cluster stops."""

@@ -170,7 +170,7 @@ class FaultMetrics(Collector):
             labels=("kind", "target"),
         )
         faults = self._controller.recent_faults()
-        for labels in {(each.kind, each.node or each.zone or each.process or each.table or "") for each in faults}:
+        for labels in {(each.kind, each.target) for each in faults}:
             family.add_metric(labels, 1)
         yield family
 

@@ -136,6 +136,7 @@ class AutoAdmin:
         self._adoption = Adoption(self._control, transport)
         self.admission = Admission(self._control, clock)
         self.expiring_certificates: Callable[[], list[common_pb2.ExpiringCertificate]] = list
+        self.active_faults: Callable[[], list[admin_pb2.ActiveFault]] = list
         """Returns this process's certificates whose renewal is due, for the status."""
         self._certificates = CertificateReports()
         self._links = LinkReports(transport, name, settings.others, lambda: self.topology)
@@ -467,5 +468,6 @@ class AutoAdmin:
             stalled_nodes=self._control.stall_watch.stalls.to_wire(),
             catalog_problems=self._adoption.problems(),
             expiring_certificates=[*self.expiring_certificates(), *reported],
+            faults=self.active_faults(),
             events=[*self._events.events, *self._audit.events()],
         ).SerializeToString()

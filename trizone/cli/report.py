@@ -24,7 +24,7 @@ from trizone.toolkit.client.findings import (
     abridged,
     findings_of,
 )
-from trizone.toolkit.client.move_status import MOVES_NAMED, describe_moves
+from trizone.toolkit.client.move_status import describe_moves
 from trizone.toolkit.client.status_model import (
     PartitionStatus,
     ReplicaStatus,
@@ -71,6 +71,7 @@ _OPTIONAL_JSON_FIELDS = (
     "work",
     "no_prefetch",
     "failing_requests",
+    "faults",
 )
 """The fields of `Status` that the JSON output omits when they are empty."""
 
@@ -119,7 +120,7 @@ def show(status: Status, *, as_json: bool, details: bool = False, names_options:
         if not _is_in_section(finding, sections):
             _print_paragraph(finding.lines[:1], finding.lines[1:])
     if status.moves:
-        lines = describe_moves(status.moves, len(status.moves) if details else MOVES_NAMED)
+        lines = describe_moves(status.moves, details=details)
         _print_paragraph(lines)
     if status.work:
         lines = describe_work(status.work, len(status.work) if details else WORK_NAMED)

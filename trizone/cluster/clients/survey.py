@@ -188,6 +188,7 @@ def _member_only(reply: admin_pb2.StatusReply) -> bytes:
         key_problem=reply.key_problem,
         node_failures=reply.node_failures,
         events=reply.events,
+        faults=reply.faults,
         region=reply.region,
         refusals=reply.refusals,
         broken_links=reply.broken_links,

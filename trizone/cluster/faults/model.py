@@ -66,6 +66,11 @@ class Fault(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_fiel
         fields = msgspec.structs.asdict(self)
         return {name: value for name, value in fields.items() if value is not None and name != "kind"}
 
+    @property
+    def target(self) -> str:
+        """The node, zone, process or table that it affects, or "" if it names none."""
+        return self.node or self.zone or self.process or self.table or ""
+
     def __str__(self) -> str:
         shown = (f"{name}={each:g}" if type(each) is float else f"{name}={each}" for name, each in self.options.items())
         return " ".join((self.kind, *shown))

@@ -284,10 +284,16 @@ class Services:
         )
         transport = self._transport(stack)
         executor = InlineExecutor()
-        make = partial(AutoAdmin, settings, MemoryState(), transport, executor, AgreedClock(self._clock), self._random)
+        parts = settings, MemoryState(), transport, executor, AgreedClock(self._clock), self._random
+
+        def new_member() -> AutoAdmin:
+            member = AutoAdmin(*parts, lazy_partitions=self._is_lazy)
+            member.active_faults = self.faults.active_faults
+            return member
+
         members = self.auto_admins
         index = len(members)  # a restart replaces the member at this index
-        members.append(make(lazy_partitions=self._is_lazy))
+        members.append(new_member())
         stack.push_async_callback(lambda: members[index].stop())
         await members[index].start(self.faults.handlers)
         faults = FaultAgent(settings, transport)
@@ -302,7 +308,7 @@ class Services:
                     _log.exception("auto-admin failed, and starts again")
                 await members[index].stop()
                 await asyncio.sleep(RESTART_S)
-                members[index] = make(lazy_partitions=self._is_lazy)
+                members[index] = new_member()
                 await members[index].start(self.faults.handlers)
 
         self._tasks.restarting("auto_admin", restart_if_it_fails)

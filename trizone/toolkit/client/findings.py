@@ -14,6 +14,7 @@ from typing import Final, Literal, TypeAlias
 from trizone.cluster.catalog.splits import INTERNAL_NAME
 from trizone.toolkit.client import room_status
 from trizone.toolkit.client.clock_status import describe_clocks
+from trizone.toolkit.client.fault_status import InjectedFault, fault_of_node
 from trizone.toolkit.client.problem_status import NodeProblem
 from trizone.toolkit.client.request_status import describe_failing_requests
 from trizone.toolkit.client.sickness_status import describe_impairments
@@ -96,9 +97,13 @@ def of_tables(status: Status) -> Iterator[StatusFinding]:
         return
     partitions = *status.partitions, *status.sealed_partitions
     states = Counter((each.base_table or INTERNAL_NAME, health_of(each, status)) for each in partitions)
+    faults = [each for each in status.faults if each.removes_nodes]
+    is_injected = faults and all(_faults_of_absent_nodes(status).values())
     for (table, state), count in states.items():
         if state != "ok":
             severity, verb, remedy = _TABLE_STATES[state]
+            if is_injected and state != "rebuilding":
+                remedy = f"Wait for the end of {' and '.join(f'fault {each.id}' for each in faults)}."
             text = f"Table {table} {verb} {state} in {counted(count, 'partition')}."
             yield StatusFinding(severity, table, text, remedy, state)
 
@@ -111,9 +116,13 @@ def of_requests(status: Status) -> Iterator[StatusFinding]:
 
 def of_nodes(status: Status) -> Iterator[StatusFinding]:
     """Yield a finding for each missing storage node, and one for too few zones."""
-    for name in status.absent_nodes:
-        text = f"Node {name} does not answer, and was not decommissioned."
-        remedy = f"Start it again, or, if its zone has another node, run trizone node decommission {name}."
+    for name, fault in _faults_of_absent_nodes(status).items():
+        if fault:
+            text = f"Node {name} does not answer, because of fault {fault.id} ({fault.kind}), which {fault.ending}."
+            remedy = fault.remedy
+        else:
+            text = f"Node {name} does not answer, and was not decommissioned."
+            remedy = f"Start it again, or, if its zone has another node, run trizone node decommission {name}."
         yield StatusFinding("degraded", name, text, remedy)
     zones = {each.zone for each in status.processes if each.role == "storagenode"}
     if 0 < len(zones) < REPLICAS:
@@ -218,6 +227,14 @@ def of_choices(status: Status) -> Iterator[StatusFinding]:
         yield StatusFinding("note", "upgrade", "Upgrades are held; see trizone cluster upgrade.", "")
 
 
+def of_faults(status: Status) -> Iterator[StatusFinding]:
+    """Yield a note for each injected fault, unless the finding of a missing node names it."""
+    named = set(_faults_of_absent_nodes(status).values())
+    for each in status.faults:
+        if each not in named:
+            yield StatusFinding("note", "faults", f"The injected fault {each.label} {each.ending}.", each.remedy)
+
+
 RULES: Final = (
     of_tables,
     of_requests,
@@ -232,7 +249,14 @@ RULES: Final = (
     of_keys,
     of_policies,
     of_choices,
+    of_faults,
 )
+
+
+def _faults_of_absent_nodes(status: Status) -> dict[str, InjectedFault | None]:
+    """Return each missing node's name with the injected fault that keeps it away, or with None."""
+    zones = {each.name: each.zone or "" for each in status.processes}
+    return {name: fault_of_node(status.faults, name, zones.get(name, "")) for name in status.absent_nodes}
 
 
 def _advised(subject: str, paragraph: str) -> StatusFinding:

@@ -103,14 +103,34 @@ def stall_warnings(members: Iterable[admin_pb2.StatusReply], names: Mapping[int,
         )
 
 
-def describe_moves(moves: Sequence[MoveStatus], limit: int = MOVES_NAMED) -> Iterator[str]:
-    """Yield a sentence for each of the first moves, and one that counts the others."""
-    for each in moves[:limit]:
-        what = "The leader" if each.kind == "leader" else "A replica"
-        why = f": {_EXPLANATIONS[each.reason]}" if each.reason in _EXPLANATIONS else ""
-        move = f"moves from {each.source} to {each.target} ({each.reason}){why}"
-        if each.source == each.target:  # a node with an empty disk joins as a new one, under its old name
-            move = f"is rebuilt on {each.target}"
-        yield f"{what} of partition {each.partition} of {each.table or INTERNAL_NAME} {move}.{_describe_progress(each)}"
-    if len(moves) > limit:
+def describe_moves(moves: Sequence[MoveStatus], *, details: bool = False) -> Iterator[str]:
+    """Yield a sentence for each move. Without `details`, leaders share one for each reason, and a long list is cut."""
+    groups: dict[str | int, list[MoveStatus]] = {}
+    for number, each in enumerate(moves):
+        groups.setdefault(each.reason if each.kind == "leader" and not details else number, []).append(each)
+    shown = list(groups.values())[: None if details else MOVES_NAMED]
+    for group in shown:
+        yield _describe_move(group[0]) if len(group) == 1 else _describe_leaders(group)
+    if len(shown) < len(groups):
         yield f"trizone status --details lists all {len(moves):,} moves."
+
+
+def _describe_move(move: MoveStatus) -> str:
+    what = "The leader" if move.kind == "leader" else "A replica"
+    why = f": {_EXPLANATIONS[move.reason]}" if move.reason in _EXPLANATIONS else ""
+    way = f"moves from {move.source} to {move.target} ({move.reason}){why}"
+    if move.source == move.target:  # a node with an empty disk joins as a new one, under its old name
+        way = f"is rebuilt on {move.target}"
+    return f"{what} of partition {move.partition} of {move.table or INTERNAL_NAME} {way}.{_describe_progress(move)}"
+
+
+def _describe_leaders(moves: Sequence[MoveStatus]) -> str:
+    """Describe the moves of several leaders that have one reason."""
+    reason = moves[0].reason
+    source, target = _nodes({each.source for each in moves}), _nodes({each.target for each in moves})
+    why = f": for each, {_EXPLANATIONS[reason]}" if reason in _EXPLANATIONS else ""
+    return f"The leaders of {len(moves):,} partitions move from {source} to {target} ({reason}){why}."
+
+
+def _nodes(names: set[str]) -> str:
+    return " and ".join(sorted(names)) if len(names) <= 2 else f"{len(names):,} nodes"

@@ -39,6 +39,7 @@ from trizone.toolkit.client.backup_status import (
 )
 from trizone.toolkit.client.certificate_status import CertificateWarning, certificate_warnings, describe_certificates
 from trizone.toolkit.client.clock_status import ClockProblem, clock_problems
+from trizone.toolkit.client.fault_status import InjectedFault, injected_faults
 from trizone.toolkit.client.link_status import TroubledLink, links_in_trouble
 from trizone.toolkit.client.move_status import MoveStatus, moves_of, stall_warnings
 from trizone.toolkit.client.node_warnings import node_warnings, router_warnings
@@ -241,6 +242,7 @@ class Status:
     crowded_nodes: tuple[CrowdedNode, ...] = ()
     disk_use: tuple[NodeDiskUse, ...] = ()
     """Empty unless the nodes were asked for it."""
+    faults: tuple[InjectedFault, ...] = ()
 
 
 def status_of(endpoint: str, survey: Survey, launched: Sequence[ProcessRecord] = ()) -> Status:
@@ -318,6 +320,7 @@ def status_of(endpoint: str, survey: Survey, launched: Sequence[ProcessRecord] =
         slow_nodes=slow_nodes(reports.values()),
         moves=tuple(_moves(catalog, reports, (*active, *sealed))),
         work=running_work(JOBS.all(records), members.values()),
+        faults=injected_faults(members.values()),
         no_prefetch=no_prefetch(reports.values()),
         failing_requests=failing_requests(_routers(members.values())),
         past_events=tuple(_past_events(members.values(), ACKNOWLEDGED.get(records, EVENTS) or ())),

@@ -1,11 +1,13 @@
 """A command that finds no cluster names one that runs, and `stack` takes the first of several regions."""
 
 import json
+import re
 import signal
 import socket
 
 import pytest
 
+from tests.support.endpoint import new_table
 from tests.support.launching import called, running
 from tests.support.waiting import eventually
 from trizone.__main__ import main
@@ -90,8 +92,35 @@ def test_a_stack_goes_to_the_first_region_unless_told_otherwise(tmp_path, capsys
         run("stack deploy t.yaml --name second --data data/eu-west-1")
         assert [each["name"] for each in run("stack list --data data/us-east-1")] == ["first"]
         assert ":us-east-1:" in run(f"table describe {table}")["Table"]["TableArn"]
-        assert main(["table", "delete", table]) == 2
-        assert "name one" in capsys.readouterr().err
+        for line in (f"table delete {table}", "fault clear", "node drain us-east-1a-1", "user create someone"):
+            assert main(line.split()) == 2
+            assert "name one" in capsys.readouterr().err
+        readers = (f"table hot {table}", f"table export {table} out", "requests --recent", "trigger failures")
+        for line in (*readers, *(f"{noun} list" for noun in ("fault", "node", "user", "trigger"))):
+            assert main(line.split()) == 0
+            assert capsys.readouterr().err.startswith("Using the first region, us-east-1;")
+        assert called("throttling", "dynamodb").stdout.count("region ") == 2
+        for region in ("us-east-1", "eu-west-1"):
+            assert called("throttling", "--data", f"data/{region}").stdout == "Throttling: dynamodb\n"
+
+
+@pytest.mark.rotating
+def test_messages_name_the_endpoint_and_the_fault_that_the_user_knows(trizone_cluster, tmp_path):
+    trizone_cluster.client().create_table(**new_table("orders", "id:S"))
+    trizone_cluster.client().put_item(TableName="orders", Item={"id": {"S": "1"}})
+    (tmp_path / "items.csv").write_text("id\n1\n")
+    copy = ("table", "copy", "orders", "--from", trizone_cluster.endpoint)
+    with running("--tls", "--data", "data", "--port", "0") as up:
+        endpoint = up.endpoint()
+        assert called(*copy).returncode == 0
+        for command in (copy, ("table", "import", "items.csv", "--name", "orders")):
+            assert f"already has items at {endpoint}" in called(*command).stderr
+        called("fault", "add", "kill", "--node", "us-east-1a-1", "--seconds", "300")
+        shown = called("status").stdout
+        assert re.search(r"us-east-1a-1 does not answer, because of fault 1 \(kill\), which ends in \d+ s", shown)
+        assert ("decommission" in shown, "Look after" in shown) == (False, False)
+    trizone_cluster.faults.throttle()
+    assert "The injected fault 1 (throttle)" in called("status", trizone_cluster.endpoint).stdout
 
 
 def test_beside_a_servers_settings_the_error_names_their_option(tmp_path, monkeypatch):

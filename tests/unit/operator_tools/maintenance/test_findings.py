@@ -12,6 +12,7 @@ from trizone.console.model.cluster_view import ClusterPicture
 from trizone.operator_tools.support_bundle.public_status import public_status
 from trizone.scenario.health import health_problem
 from trizone.toolkit.client import findings
+from trizone.toolkit.client.fault_status import InjectedFault
 from trizone.toolkit.client.findings import RULES, findings_of
 from trizone.toolkit.client.request_status import FailingRequests
 from trizone.toolkit.client.room_status import CrowdedNode
@@ -35,6 +36,7 @@ EXAMPLES = {
     findings.of_keys: replace(HEALTHY, encryption=EncryptionStatus((), (), {}, "The key service does not answer")),
     findings.of_policies: replace(HEALTHY, unmatched_denies=("A Deny never matches.",)),
     findings.of_choices: replace(HEALTHY, upgrade_held=True),
+    findings.of_faults: replace(HEALTHY, faults=(InjectedFault(1, "throttle", "orders", 20),)),
 }
 
 
@@ -76,6 +78,19 @@ def test_an_acknowledged_event_stays_as_a_note_and_passes_the_check(capsys):
     status = replace(ROLLED_BACK, past_events=(replace(EVENT, is_acknowledged=True),))
     assert checked(status, capsys) == (0, [])
     assert [each.severity for each in findings_of(status)] == ["note"]
+
+
+@pytest.mark.parametrize(("kind", "target"), [("kill", "a1"), ("freeze", "a1"), ("cut-zone", "a")])
+def test_a_fault_explains_only_the_nodes_that_it_has_taken_away(kind, target):
+    answers = SurveyAnswers().without("a1")
+    answers.members["m1"].faults.add(id=4, kind=kind, target=target, left_s=24.2)
+    answers.members["m1"].faults.add(id=5, kind="disk-full", target="b1")
+    table, node, note = (each.line for each in findings_of(answers.status()))
+    assert table.endswith(". Wait for the end of fault 4.")
+    assert f"a1 does not answer, because of fault 4 ({kind}), which ends in 25 s. To end fault 4 now" in node
+    assert note.startswith("The injected fault 5 (disk-full b1) has no time limit.")
+    lines = "\n".join(each.line for each in findings_of(answers.without("b1").status()))
+    assert ("Wait for the end" in lines, "b1 does not answer, and was not decommissioned" in lines) == (False, True)
 
 
 def test_many_tables_in_one_state_do_not_crowd_out_the_cause(capsys):

@@ -13,6 +13,7 @@ from trizone.cluster.catalog.convert import update_to_wire
 from trizone.cluster.catalog.topology import MembershipChange
 from trizone.cluster.clients.survey import Survey
 from trizone.cluster.features import Feature
+from trizone.toolkit.client.move_status import MoveStatus, describe_moves
 from trizone.toolkit.client.status_model import status_of
 
 FOR_LOAD = AddReplica(1, 4, (2,), MembershipChange.BALANCE, reason="load")
@@ -48,6 +49,16 @@ def test_moves_in_json(steps, moves, capsys):
 def test_a_move_in_words(capsys):
     show(status_after([FOR_LOAD]), as_json=False)
     assert "partition 1 of orders moves from b1 to b2 (load): requests" in capsys.readouterr().out
+
+
+def test_leaders_with_one_reason_share_a_line_and_hide_no_replica():
+    leaders = [MoveStatus("orders", each, "leader", f"c{each % 3}", "a1", "preferred") for each in range(1_000)]
+    moves = [*leaders, MoveStatus("orders", 7, "replica", "b1", "b2", "drain")]
+    together, replica = describe_moves(moves)
+    assert together.startswith("The leaders of 1,000 partitions move from 3 nodes to a1 (preferred)")
+    assert replica.startswith("A replica of partition 7 ")
+    assert len(list(describe_moves(moves, details=True))) == 1_001
+    assert list(describe_moves([moves[-1]] * 11))[10:] == ["trizone status --details lists all 11 moves."]
 
 
 def test_no_rule_is_stored_before_the_upgrade():
