@@ -158,7 +158,7 @@ class AutoAdmin:
         self._periodic.append(self._watch_work)
         self._events = EventLog()
         self._audit = OperatorAudit(lambda: self.topology, clock)
-        self._periodic += [self._tables.drop_remains, lambda _: self._record_events(clock.wall())]
+        self._periodic += [self._tables.drop_streams, lambda _: self._record_events(clock.wall())]
         with_zones = ZoneCorrections()
         self._periodic.append(lambda catalog: self._recover(catalog, clock))
         self._periodic.append(
@@ -358,6 +358,7 @@ class AutoAdmin:
             "Admin/CreateTable": self._tables.create,
             "Admin/UpdateTable": self._tables.update,
             "Admin/DeleteTable": self._tables.delete,
+            "Admin/DiscardStreams": self._tables.discard_streams,
             "Admin/DropTombstones": self._tables.drop_tombstones,
             "Admin/PutUser": self._users.put,
             "Admin/DeleteUser": self._users.delete,

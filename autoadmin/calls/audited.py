@@ -93,6 +93,7 @@ AUDITED: Final[Mapping[str, AuditedMethod]] = {
     "Admin/CreateTable": _of_table("CreateTable"),
     "Admin/UpdateTable": _of_table("UpdateTable"),
     "Admin/DeleteTable": _of_table("DeleteTable"),
+    "Admin/DiscardStreams": _of_table("DiscardStreams"),
     "Admin/DropTombstones": _of_table("DropTombstones"),
     "Admin/PutUser": AuditedMethod(admin_pb2.UserRequest, admin_pb2.UserReply, _user_change),
     "Admin/DeleteUser": AuditedMethod(

@@ -37,14 +37,18 @@ from trizone.autoadmin.catalog.key_changes import with_keys
 from trizone.autoadmin.catalog.lazy_partitions import may_be_lazy
 from trizone.autoadmin.catalog.left_targets import with_left_targets
 from trizone.autoadmin.catalog.record_changes import with_swapped_record
-from trizone.autoadmin.catalog.remains import with_remains, without_due_remains
+from trizone.autoadmin.catalog.remains import (
+    with_remains,
+    without_empty_remains,
+    without_expired_streams,
+    without_streams,
+)
 from trizone.autoadmin.executor import Control, Make
 from trizone.autoadmin.jobs import with_index_jobs
 from trizone.autoadmin.levels import Levels
 from trizone.autoadmin.plans.disks import Disks
 from trizone.autoadmin.plans.planner import initial_partitions, place_tables
 from trizone.autoadmin.plans.room import TooFewZonesError, absent_nodes, nodes_with_room, sparing
-from trizone.autoadmin.plans.situation import needing_room
 from trizone.autoadmin.table_keys import TableKeyControl
 from trizone.cluster import ledger
 from trizone.cluster.catalog.conflict import Conflict
@@ -112,15 +116,16 @@ class Tables:
         """Admin/DropTombstones. Answers without a table."""
         return await self._answer(message, self._drop_tombstones)
 
-    def drop_remains(self, catalog: Catalog) -> CatalogChange | None:
-        """The periodic task that ends the streams of deleted tables."""
-        if not catalog.topology.remains:
-            return None
+    async def discard_streams(self, message: bytes) -> bytes:
+        """Admin/DiscardStreams. Answers without a table."""
+        return await self._answer(message, self._discard_streams)
+
+    def drop_streams(self, catalog: Catalog) -> CatalogChange | None:
+        """The periodic task that ends the streams of deleted tables and of disabled Kinesis destinations."""
         clock = self._clock
-        short = needing_room(self._control.situation())
         may_expire = may_delete_by_age(clock) and clock.boottime() >= self._remains_stay_until
-        blamed = {table for node in self._control.live() for table in self._control.view.nodes[node].report.room.blamed}
-        return without_due_remains(catalog, clock.wall(), self._settings, short, may_expire=may_expire, blamed=blamed)
+        expiry = without_expired_streams(catalog, clock.wall(), self._settings) if may_expire else None
+        return expiry or without_empty_remains(catalog, self._control.view.has_no_records)
 
     async def _answer(self, message: bytes, work: Callable[[admin_pb2.TableRequest], Awaitable[Reply]]) -> bytes:
         request = admin_pb2.TableRequest.FromString(message)
@@ -248,10 +253,9 @@ class Tables:
             change = without_table(catalog, request.name, request.table_version)
             gone[:] = [catalog.topology.tables[change.update.removed_tables[0]].table]
             # The stream of a halted table cannot be read, and its remains would keep the alert firing.
-            if gone[0].streams and not self._control.view.is_halted(catalog.topology, gone[0].id):
-                short = needing_room(self._control.situation())
+            if gone[0].stored_streams and not self._control.view.is_halted(catalog.topology, gone[0].id):
                 change = with_remains(
-                    catalog, change, gone[0], clock.wall(), self._settings, short, may_expire=may_delete_by_age(clock)
+                    catalog, change, gone[0], clock.wall(), self._settings, may_expire=may_delete_by_age(clock)
                 )
                 if not knows_time(clock):
                     self._remains_stay_until = clock.boottime() + self._settings.stream_retention
@@ -269,6 +273,12 @@ class Tables:
 
     async def _drop_tombstones(self, request: admin_pb2.TableRequest) -> Reply:
         topology = await self._control.change(lambda catalog: without_tombstones(catalog, request.tombstones))
+        return Reply(epoch=topology.epoch, version=topology.version)
+
+    async def _discard_streams(self, request: admin_pb2.TableRequest) -> Reply:
+        topology = await self._control.change(
+            lambda catalog: without_streams(catalog, request.table, request.streams, request.note)
+        )
         return Reply(epoch=topology.epoch, version=topology.version)
 
     def _reply(self, record: CatalogTable, topology: Topology) -> Reply:

@@ -42,6 +42,8 @@ from trizone.dynamo.regions import receiving_regions
 from trizone.dynamo.table import Index, Table
 
 TABLES_MAX = 2_500
+DELETED_TABLES_MAX = 2_500
+"""While so many deleted tables keep their streams, no further table gets one."""
 ADOPTED_ID_GAP = 1_000_000
 """Ids jump by this much on adoption, to skip any that were assigned after the copy was taken."""
 
@@ -145,6 +147,18 @@ def check_new_table(topology: Topology, table: Table) -> None:
         raise resource_in_use(f"Table already exists: {table.name}")
     if totals(topology.tables, _named)[True] >= TABLES_MAX:
         raise limit_exceeded(f"Subscriber limit exceeded: There is a limit of {TABLES_MAX} tables per subscriber")
+    if table.stored_streams:
+        _check_room_for_stream(topology)
+
+
+def _check_room_for_stream(topology: Topology) -> None:
+    """Raise ApiError if too many deleted tables keep their streams. This bounds them, and costs no record."""
+    if len(topology.remains) >= DELETED_TABLES_MAX:
+        raise limit_exceeded(
+            f"Subscriber limit exceeded: {len(topology.remains)} deleted tables still keep their streams. Wait until "
+            f"those expire, or free them, as with trizone table discard-stream {topology.remains[-1].deleted_name} "
+            "--deleted"
+        )
 
 
 def _named(record: CatalogTable) -> list[tuple[bool, int]]:
@@ -340,6 +354,8 @@ def with_changed_table(
         raise resource_in_use(f"Attempt to change a resource which is still in use: Table is being created: {name}")
     if table.schema_version != schema_version or table_version not in (0, record.version):
         raise Conflict(f"Table {name} is at schema version {table.schema_version}, record {record.version}")
+    if wanted.stored_streams and not table.stored_streams:
+        _check_room_for_stream(catalog.topology)
     added = added_indexes(catalog.topology, name, wanted)
     new = NewTables(catalog)
     changed = msgspec.structs.replace(

@@ -1,24 +1,33 @@
-"""Keeps the partitions of a deleted table while its streams can be read, as DynamoDB does (DeleteTable). Pure.
+"""Keeps the streams of a deleted table, and of a disabled Kinesis destination, until their records expire. Pure.
 
-These remains are a nameless table with disabled streams and no other features. They still hold the items, so they give
-way when a disk or a rebuild needs the space.
+As on DynamoDB (DeleteTable), a deleted table's streams can still be read. Its *remains* are a nameless table with
+disabled streams and no other features. Their partitions are moved and rebuilt like any others, and their leaders delete
+the items (`storagenode/feeds/deleted_items.py`). `changes.py` refuses new streams while there are too many remains.
 
-`short` has the ids of the nodes that need space. `may_expire` is False while the clock is unreliable; the time is then
-taken as 0, so that nothing counts as old. `drop_orders` tells the nodes to delete the partitions of tables.
+`may_expire` is False while the clock is unreliable; the time is then taken as 0, so that nothing counts as old.
+`drop_orders` tells the nodes to delete the partitions of tables.
 """
 
 from __future__ import annotations
 
-from collections.abc import Set as AbstractSet
+from collections.abc import Callable, Collection
 from dataclasses import replace
+from typing import Final
 
 import msgspec
 
 from trizone.autoadmin.catalog.changes import Catalog, CatalogChange, drop_orders, lazy_ids, next_change
+from trizone.cluster.catalog.destinations import all_deliveries
 from trizone.cluster.catalog.topology import CatalogTable, Topology
 from trizone.cluster.features import Feature
 from trizone.cluster.settings import AutoAdminSettings
 from trizone.dynamo.table import DISABLED_STREAM_SECONDS, Table
+
+EPHEMERAL_KEPT: Final = 8
+"""How many remains a test server keeps. 100 took 2,700 open files and 1.5 GB in one process."""
+EMPTY_KEPT: Final = 8
+"""How many remains without records stay, so that their readers see the shards end."""
+EXPIRED: Final = "Changes that had not been delivered have expired"
 
 
 def with_remains(
@@ -27,7 +36,6 @@ def with_remains(
     table: Table,
     now: float,
     settings: AutoAdminSettings,
-    short: AbstractSet[int],
     *,
     may_expire: bool = True,
 ) -> CatalogChange:
@@ -35,14 +43,14 @@ def with_remains(
 
     A table that a restore or import is still `loading` leaves none.
     """
-    topology, update = catalog.topology, deletion.update
-    if table.loading or not settings.deleted_tables_kept or not topology.enabled(Feature.DELETED_TABLES):
+    topology, update, limit = catalog.topology, deletion.update, _limit(settings)
+    if table.loading or limit == 0 or not topology.enabled(Feature.DELETED_TABLES):
         return deletion
-    remains = _remains_of(table, now)
-    if _is_due(topology, remains, _horizon(now if may_expire else 0.0, settings), short):
+    remains = _remains_of(table, now, topology)
+    if _has_expired(remains, _horizon(now if may_expire else 0.0, settings)):
         return deletion
     # `topology.remains` is newest first. Evict the oldest, so that the new one fits within the limit.
-    oldest = [each.id for each in topology.remains[settings.deleted_tables_kept - 1 :]]
+    oldest = [] if limit is None else [each.id for each in topology.remains[limit - 1 :]]
     removed = (*(each for each in update.removed_tables if each != table.id), *oldest)
     # Cancel the table's pending splits.
     unsplit = (
@@ -54,21 +62,54 @@ def with_remains(
     return replace(deletion, update=replace(update, tables=tables, partitions=partitions))
 
 
-def without_due_remains(
-    catalog: Catalog,
-    now: float,
-    settings: AutoAdminSettings,
-    short: AbstractSet[int],
-    *,
-    may_expire: bool = True,
-    blamed: AbstractSet[int] = frozenset(),
-) -> CatalogChange | None:
-    """Drop the remains that have expired, are `blamed` for filling a disk, or are on a `short` node."""
-    topology, horizon = catalog.topology, _horizon(now if may_expire else 0.0, settings)
-    due = tuple(each.id for each in topology.remains if each.id in blamed or _is_due(topology, each, horizon, short))
-    if not due:
+def without_expired_streams(catalog: Catalog, now: float, settings: AutoAdminSettings) -> CatalogChange | None:
+    """Drop the remains whose streams have all expired, or else the expired stream of one disabled destination."""
+    horizon = _horizon(now, settings)
+    if due := [each.id for each in catalog.topology.remains if _has_expired(each, horizon)]:
+        return _without_tables(catalog, due)
+    for table, _, stream in all_deliveries(catalog.topology):
+        if 0 < stream.disabled <= horizon:
+            return without_streams(catalog, table.id, [stream.label], EXPIRED)
+    return None
+
+
+def without_empty_remains(catalog: Catalog, is_empty: Callable[[Topology, int], bool]) -> CatalogChange | None:
+    """Drop the remains that have no record, except for the newest few."""
+    topology = catalog.topology
+    if len(topology.remains) <= EMPTY_KEPT:
         return None
-    return next_change(catalog, removed_tables=due, partitions=drop_orders(topology, due, topology.version + 1))
+    empty = [each.id for each in topology.remains if is_empty(topology, each.id)]
+    return _without_tables(catalog, empty[EMPTY_KEPT:])
+
+
+def without_streams(catalog: Catalog, table_id: int, labels: Collection[str], note: str) -> CatalogChange | None:
+    """Remove the disabled streams with these labels, and drop remains that have no other.
+
+    `note` becomes the description of a Kinesis destination whose stream goes.
+    """
+    if (table := catalog.topology.table(table_id)) is None:
+        return None
+    changed = table.without_streams(labels, note)
+    if changed.deleted_name and not changed.stored_streams:
+        return _without_tables(catalog, [table_id])
+    if changed == table:
+        return None
+    changed = msgspec.structs.replace(changed, schema_version=table.schema_version + 1)
+    return next_change(catalog, tables=(CatalogTable(changed, catalog.topology.version + 1),))
+
+
+def _without_tables(catalog: Catalog, tables: Collection[int]) -> CatalogChange | None:
+    if not tables:
+        return None
+    topology, removed = catalog.topology, tuple(tables)
+    return next_change(catalog, removed_tables=removed, partitions=drop_orders(topology, removed, topology.version + 1))
+
+
+def _limit(settings: AutoAdminSettings) -> int | None:
+    """Return how many remains are kept at most, or None if all are."""
+    if settings.deleted_tables_kept >= 0:
+        return settings.deleted_tables_kept
+    return EPHEMERAL_KEPT if settings.ephemeral else None
 
 
 def _horizon(now: float, settings: AutoAdminSettings) -> float:
@@ -76,18 +117,16 @@ def _horizon(now: float, settings: AutoAdminSettings) -> float:
     return now - min(settings.stream_retention, DISABLED_STREAM_SECONDS)
 
 
-def _is_due(topology: Topology, remains: Table, horizon: float, short: AbstractSet[int]) -> bool:
-    """Return whether the remains must go: a node needs their space, or their newest stream has expired."""
-    partitions = (*topology.partitions_of(remains.id), *topology.sealed_partitions_of(remains.id)) if short else ()
-    is_in_the_way = any(place.node in short for partition in partitions for place in partition.replicas)
-    return is_in_the_way or remains.streams[-1].disabled <= horizon
+def _has_expired(remains: Table, horizon: float) -> bool:
+    return all(each.disabled <= horizon for each in remains.stored_streams)
 
 
-def _remains_of(table: Table, now: float) -> Table:
-    """Return the table with only the fields needed to read its rows and to authorize access to its streams.
+def _remains_of(table: Table, now: float, topology: Topology) -> Table:
+    """Return the table with only the fields needed to read its rows and to serve and deliver its streams.
 
     With the new schema version, storage nodes end the streams and refuse writes.
     """
+    destinations = table.destinations if topology.enabled(Feature.ENDED_DESTINATIONS) else ()
     return Table(
         id=table.id,
         name="",
@@ -99,6 +138,7 @@ def _remains_of(table: Table, now: float) -> Table:
         status="DELETING",
         local_indexes=table.local_indexes,
         streams=tuple(msgspec.structs.replace(each, disabled=each.disabled or now) for each in table.streams),
+        destinations=tuple(each.ended(now) for each in destinations if each.stream),
         resource_policy=table.resource_policy,
         stream_attachments=table.stream_attachments,
         region=table.region,

@@ -325,19 +325,6 @@ def holders(topology: Topology) -> set[int]:
     return set(+totals(topology.partitions, _replicas_in_use))  # the unary plus drops counts that have fallen to 0
 
 
-def needing_room(situation: Situation) -> frozenset[int]:
-    """Return the nodes that should free the disk space that they can spare.
-
-    These are all nodes while a lost or draining node holds replicas, which must be rebuilt elsewhere. Otherwise they
-    are the live nodes that are short of space.
-    """
-    nodes_health = situation.health
-    to_empty = nodes_health.lost | nodes_health.draining
-    if to_empty and to_empty & holders(situation.topology):
-        return frozenset(situation.topology.nodes)
-    return situation.short_of_space & nodes_health.live
-
-
 def with_spare_cpu(situation: Situation) -> frozenset[int]:
     """Return the healthy nodes that could do more work: both their process and their machine have idle time."""
     return frozenset(node for node in situation.healthy if situation.seen.nodes[node].cpu_spare >= SPARE_CPU_MIN)

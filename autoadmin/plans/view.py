@@ -219,6 +219,11 @@ class View:
                 return True
         return False
 
+    def has_no_records(self, topology: Topology, table: int) -> bool:
+        """Return whether every partition of a deleted table has reported that its streams have no record."""
+        partitions = (*topology.partitions_of(table), *topology.sealed_partitions_of(table))
+        return all(any(report.has_no_records for report in self.reports(each)) for each in partitions)
+
     def size(self, partition: Partition) -> int | None:
         """The largest recent size of the partition's replicas, as some may lag. None if none has reported one."""
         nodes = (self.nodes[place.node] for place in partition.replicas if place.node in self.nodes)

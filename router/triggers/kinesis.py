@@ -2,10 +2,12 @@
 
 A destination reuses the machinery of Lambda triggers. It has a hidden stream on the table, and poses as a *mapping*
 from that stream to a function. A *consumer* reads the records through a *host*, and hands them in batches to a *sink*.
+A destination that was disabled, or whose table was deleted, stays a mapping until its stream is delivered or expired.
 """
 
 from __future__ import annotations
 
+import contextlib
 import logging
 from base64 import b64encode
 from collections.abc import Iterator, Sequence
@@ -14,12 +16,14 @@ from uuid import UUID
 
 import orjson
 
+from trizone.cluster.catalog.destinations import DestinationStream, all_deliveries, deliveries_of, must_wait
 from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.wire import storage_pb2
-from trizone.dynamo.errors import resource_not_found
-from trizone.dynamo.table import KINESIS_LABEL, KinesisDestination, Table, TableStream
+from trizone.dynamo.errors import ApiError, resource_not_found
+from trizone.dynamo.table import KINESIS_LABEL, Table, TableStream
 from trizone.dynamo.triggers.batches import NotCalled, Outcome, Raised, Record, RecordBatch, Returned, batches
-from trizone.dynamo.triggers.failures import Failure
+from trizone.dynamo.triggers.cursor import FINISHED, ShardCursor
+from trizone.dynamo.triggers.failures import Failure, iso_time
 from trizone.dynamo.triggers.mappings import EventSourceMapping
 from trizone.router.core.context import RequestContext
 from trizone.router.streams.identifiers import stream_arn
@@ -40,9 +44,8 @@ def new_label(table: Table, random: bytes) -> str:
 
 
 def destination_labels(topology: Topology) -> Iterator[str]:
-    """Return the labels of the streams of all active destinations."""
-    destinations = (record.table.destination for record in topology.tables.values() if record.table.destinations)
-    return (each.stream.label for each in destinations if each is not None and each.stream is not None)
+    """Return the labels of the streams of all destinations that have one."""
+    return (each.stream.label for each in all_deliveries(topology))
 
 
 class KinesisHost(MappingHost):
@@ -56,7 +59,7 @@ class KinesisHost(MappingHost):
         self._precision = ""
 
     def current(self) -> EventSourceMapping | None:
-        """Return the destination as a mapping, or None if it is no longer active.
+        """Return the destination as a mapping, or None once its stream is gone.
 
         The mapping halves a batch that Kinesis refuses for good, until the bad record is found and given up.
         """
@@ -65,7 +68,14 @@ class KinesisHost(MappingHost):
         table, destination, stream = found
         arn = stream_arn(table, stream, self.context.region, self.context.account_id)
         return EventSourceMapping(
-            self.id, arn, destination.stream_arn, "TRIM_HORIZON", batch_size=RECORDS_MAX, retries_max=0, bisect=True
+            self.id,
+            arn,
+            destination.stream_arn,
+            "TRIM_HORIZON",
+            enabled=not must_wait(self.context.catalog.topology, found),
+            batch_size=RECORDS_MAX,
+            retries_max=0,
+            bisect=True,
         )
 
     async def stream(self, _mapping: EventSourceMapping, /) -> tuple[Table, TableStream]:
@@ -99,7 +109,11 @@ class KinesisHost(MappingHost):
         }
 
     async def mapping(self, known: EventSourceMapping | None) -> EventSourceMapping | None:
-        """Wait for a change as the base class does, and delete the stored progress once the destination is gone."""
+        """Wait for a change as the base class does. Remove a stream that is delivered, and then its stored progress."""
+        if known is not None and known == self.current():
+            with contextlib.suppress(ApiError):
+                if await self._is_delivered():
+                    await self.discard_stream(await self.last_loss())
         if (mapping := await super().mapping(known)) is None:
             await self.rows.delete()
         return mapping
@@ -110,11 +124,31 @@ class KinesisHost(MappingHost):
         if (mapping := self.current()) is not None:
             _log.error("changes of table %s will not reach Kinesis: %s", mapping.table_name, failure.error)
 
-    def _find(self) -> tuple[Table, KinesisDestination, TableStream] | None:
+    async def last_loss(self) -> str:
+        """Return a sentence about the last changes that were given up, or "" if there were none. Raises ApiError."""
+        losses = await self.rows.failures(1)
+        return "".join(f"Changes were lost, last at {iso_time(each.time_ms)}: {each.error}" for each in losses)
+
+    async def discard_stream(self, note: str = "") -> None:
+        """Remove the stream of a disabled destination, whose description becomes `note`. Raises ApiError."""
+        if (found := self._find()) is not None:
+            await self.context.catalog.changes.discard_stream(found.table, self.id, note)
+
+    async def _is_delivered(self) -> bool:
+        """Return whether the destination is disabled, and its consumer has finished every shard. Raises ApiError."""
+        found = self._find()
+        if found is None or not found.stream.disabled or (progress := await self.load()) is None:
+            return False
+        if any(position != FINISHED for position in progress.positions.values()):
+            return False
+        cursor = ShardCursor(progress.positions)
+        cursor.update((await self.shards()).shards)
+        return not cursor.unfinished()
+
+    def _find(self) -> DestinationStream | None:
         table = self.context.catalog.topology.table(self._table_id)
-        if table is None or (destination := table.destination) is None or (stream := destination.stream) is None:
-            return None
-        return (table, destination, stream) if stream.label == self.id else None
+        deliveries = () if table is None else deliveries_of(table)
+        return next((each for each in deliveries if each.stream.label == self.id), None)
 
 
 def _image(item: bytes) -> object:

@@ -1,11 +1,10 @@
 """Enables, changes, disables and describes Kinesis destinations, in DynamoDB's words (DDB-TABLE-234, 268 and 299).
 
-Each operation finishes its work before it answers, so the catalog never holds ENABLING, UPDATING or DISABLING, and no
-state needs a process to complete it.
+The catalog never holds ENABLING, UPDATING or DISABLING, so no state needs a process to complete it.
 
-`table.destinations` is the history, oldest first. Only the last can be active, and is then `table.destination`. An
-active one has a hidden stream on the table. Routers deliver that stream (`kinesis.py`), and keep their *progress* in an
-internal table, under the stream's label.
+`table.destinations` is the history, oldest first. Only the last can be active, and is then `table.destination`. It has
+a hidden stream on the table, which ends when it is disabled, and stays until it is delivered or has expired. Routers
+deliver such streams (`kinesis.py`), and keep their *progress* in an internal table, under the stream's label.
 """
 
 from __future__ import annotations
@@ -13,7 +12,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import logging
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from typing import Any, Final
 
 from msgspec.structs import replace
@@ -28,8 +27,8 @@ from trizone.dynamo.errors import (
     table_not_found,
     validation,
 )
-from trizone.dynamo.table import KinesisDestination, Precision, Table, TableStream
-from trizone.dynamo.triggers.failures import iso_time
+from trizone.dynamo.table import UNDELIVERED_DISCARDED, KinesisDestination, Precision, Table, TableStream
+from trizone.dynamo.triggers.cursor import FINISHED
 from trizone.dynamo.triggers.progress import CALL_FAILED, READ_FAILED
 from trizone.router.core.context import RequestContext
 from trizone.router.tables.table_changes import change_table
@@ -42,14 +41,13 @@ DESTINATIONS_LISTED: Final = 10
 CREATING_S: Final = 2.0
 """How long a Kinesis stream that is being created is waited for."""
 DRAIN_S: Final = 8.0
-"""How long earlier changes may take to leave before a destination ends. It covers the takeover of a lease."""
+"""How long a request that ends a destination waits for its earlier changes. It covers the takeover of a lease."""
 POLL_INTERVAL_S: Final = 0.05
 PROGRESS_S: Final = 2.0
 UNATTENDED_S: Final = 30.0
 
 _INVALID_STATE: Final = "Table is not in a valid state to enable Kinesis Streaming Destination: "
 _REFUSED: Final = "The kinesis Arn used to enable kinesis replication belongs to a stream which is not in "
-_DISCARDED: Final = "Changes that had not been delivered were discarded"
 
 _log = logging.getLogger(__name__)
 
@@ -73,8 +71,9 @@ async def enable(name: str, arn: str, precision: Precision, context: RequestCont
         if newest.destination == added:  # an attempt whose answer was lost
             return newest
         _check_none_active(newest)
-        others = [each for each in newest.destinations if each.stream_arn != arn]
-        return replace(newest, destinations=(*others, added)[-DESTINATIONS_LISTED:])
+        shown = listed(history := (*newest.destinations, added))
+        kept = (each for each in history if each.stream or any(each is other for other in shown))
+        return replace(newest, destinations=tuple(kept))
 
     try:
         return await _change(table, change, context)
@@ -101,38 +100,46 @@ async def update(name: str, arn: str, precision: Precision, context: RequestCont
 
 
 async def disable(name: str, arn: str, context: RequestContext) -> Table:
-    """Deliver the earlier changes if that is possible, and end the destination. Raises ApiError."""
-
-    def active(table: Table) -> KinesisDestination:
-        if table.destination is None or table.destination.stream_arn != arn:
-            raise validation(
-                f"{_INVALID_STATE}KinesisStreamingDestination must be ACTIVE to perform DISABLE operation."
-            )
-        return table.destination
+    """End the destination, and wait briefly for its earlier changes, which are delivered anyway. Raises ApiError."""
 
     def change(table: Table) -> Table:
-        return _with_last(table, replace(active(table), status="DISABLED", description=description, stream=None))
+        ended = _active(table, arn).ended(context.clock.wall())
+        return _with_last(table, ended if keeps_stream else replace(ended, stream=None, description=description))
 
     table = await find_table(name, context)
-    active(table)  # fail before the wait if it is not active
-    description = "" if await drain(table, context) else _DISCARDED
-    return await _change(table, change, context)  # the consumers then delete their progress
+    keeps_stream, description = context.catalog.topology.enabled(Feature.ENDED_DESTINATIONS), ""
+    if not keeps_stream and not await drain(_active(table, arn), context):
+        _log.warning("the Kinesis destination of table %s ends with changes that were not delivered", table.name)
+        description = UNDELIVERED_DISCARDED
+    table = await _change(table, change, context)
+    if (ended := table.destinations[-1]).stream is not None and await drain(ended, context):
+        with contextlib.suppress(ApiError):  # its consumers do the same later
+            await KinesisHost(context, ended.stream.label).discard_stream()
+    return table
 
 
-async def drain(table: Table, context: RequestContext) -> bool:
-    """Wait until the table's active destination has all changes made so far. False if that fails or takes too long."""
-    assert table.destination is not None
-    assert table.destination.stream is not None
-    host = KinesisHost(context, table.destination.stream.label)
+async def drain(destination: KinesisDestination, context: RequestContext) -> bool:
+    """Wait until the destination has all changes made so far. Return False if that fails or takes too long."""
+    assert destination.stream is not None
+    host = KinesisHost(context, destination.stream.label)
     with contextlib.suppress(TimeoutError, ApiError):
         async with asyncio.timeout(DRAIN_S):
             listing = await host.shards()
+            # A partition that has not ended a disabled stream yet may still add records.
+            while listing.is_disabled and any(shard.head != FINISHED for shard in listing.shards):
+                await asyncio.sleep(POLL_INTERVAL_S)
+                listing = await host.shards()
             while (progress := await host.load()) is not None:
                 if not await first_waiting(host, progress, listing):
                     return True
                 await asyncio.sleep(POLL_INTERVAL_S)
-    _log.warning("the Kinesis destination of table %s ends with changes that were not delivered", table.name)
     return False
+
+
+def listed(destinations: Sequence[KinesisDestination]) -> list[KinesisDestination]:
+    """Return the destinations that clients see: the newest ones, and of each Kinesis stream only the last."""
+    last_of = {each.stream_arn: each for each in destinations}
+    return [each for each in destinations if last_of[each.stream_arn] is each][-DESTINATIONS_LISTED:]
 
 
 async def described(destination: KinesisDestination, context: RequestContext) -> dict[str, Any]:
@@ -148,21 +155,22 @@ async def described(destination: KinesisDestination, context: RequestContext) ->
 
 
 async def _problems(stream: TableStream, context: RequestContext) -> str:
-    """What keeps an active destination from delivering, and its last loss."""
-    rows, problems = ProgressTable(context, stream.label), []
+    """What keeps a destination from delivering, and its last loss."""
+    host, problems = KinesisHost(context, stream.label), []
     try:
         async with asyncio.timeout(PROGRESS_S):
-            progress, losses = await rows.load(), await rows.failures(1)
+            progress, loss = await host.rows.load(), await host.last_loss()
     except TimeoutError, ApiError:
         return "The state of the delivery cannot be read at the moment"
-    if progress is not None:
+    if (mapping := host.current()) is not None and not mapping.enabled:
+        problems.append("Changes are waiting for those from before it was last disabled")
+    elif progress is not None:
         # If the progress was never saved, the time counts from the destination's start.
         if not is_recent(progress.saved_ms / 1000 or stream.enabled, context.clock.wall(), UNATTENDED_S):
             problems.append("No router delivers the changes; check the setting kinesis_endpoint")
         elif progress.result in (CALL_FAILED, READ_FAILED):
             problems.append(f"Changes are waiting: {progress.error}")
-    problems += [f"Changes were lost, last at {iso_time(each.time_ms)}: {each.error}" for each in losses]
-    return ". ".join(problems)
+    return ". ".join(filter(None, (*problems, loss)))
 
 
 async def blocking_reason(arn: str, context: RequestContext) -> str:
@@ -184,6 +192,12 @@ async def blocking_reason(arn: str, context: RequestContext) -> str:
             is_hidden = error.code in ("ResourceNotFoundException", "AccessDeniedException")
             return "User does not have a permission to use kinesis stream" if is_hidden else str(error)
     return "" if status in ("ACTIVE", "UPDATING") else f"{_REFUSED}Active state"
+
+
+def _active(table: Table, arn: str) -> KinesisDestination:
+    if table.destination is None or table.destination.stream_arn != arn:
+        raise validation(f"{_INVALID_STATE}KinesisStreamingDestination must be ACTIVE to perform DISABLE operation.")
+    return table.destination
 
 
 def _check_none_active(table: Table) -> None:

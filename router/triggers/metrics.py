@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Final
 
 from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metric
 
+from trizone.cluster.catalog.destinations import all_deliveries, must_wait
 from trizone.cluster.catalog.mappings import MAPPINGS
 from trizone.cluster.catalog.topology import Topology
 from trizone.dynamo.table import KINESIS_LABEL
@@ -50,10 +51,9 @@ def trigger_metrics(runners: Sequence[ConsumerRunner], topology: Topology) -> It
         if (term := consumer.term) is not None:
             owned[kind] += mapping.enabled and term.lease.is_held
             lag.add_metric(labels, term.lag_s())
-    destinations = (record.table.destination for record in topology.tables.values())
     enabled = {
         "lambda": sum(each.enabled and not each.local for each in MAPPINGS.all(topology.records).values()),
-        "kinesis": sum(each is not None and each.stream is not None for each in destinations),
+        "kinesis": sum(not must_wait(topology, each) for each in all_deliveries(topology)),
     }
     yield from (lag, *counters.values())
     yield _by_kind("enabled", "Mappings and destinations that some router should deliver.", enabled)

@@ -98,7 +98,15 @@ def replica_report(hosted: HostedReplica, filled: Iterable[int], sent: Mapping[b
         has_own_state=not replica.lacks_state or _is_restoring(hosted),
         newer_keys=b"" if hosted.store.keys.record is None else _newer_keys(hosted, hosted.store.keys.record.keys),
         prepared=len(hosted.partition.items.marks.applied),
+        has_no_records=_has_no_records(hosted),
     )
+
+
+def _has_no_records(hosted: HostedReplica) -> bool:
+    """Return whether the partition has applied its table's deletion, and has forgotten all its streams since."""
+    if not hosted.serving or hosted.locked or (schema := hosted.partition.applied_schema) is None:
+        return False
+    return bool(schema.deleted_name) and not hosted.partition.readers.streams
 
 
 def _newer_keys(hosted: HostedReplica, keys: TableKeys) -> bytes:

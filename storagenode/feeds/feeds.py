@@ -15,6 +15,7 @@ from trizone.cluster.blocks.scratch import Scratch
 from trizone.cluster.requests.executor import Executor
 from trizone.storagenode.core.load_level import NodeJob
 from trizone.storagenode.feeds.block_fill import BlockFills
+from trizone.storagenode.feeds.deleted_items import delete_items
 from trizone.storagenode.feeds.feed import Consumer
 from trizone.storagenode.feeds.leftovers import delete_leftovers
 from trizone.storagenode.feeds.propagation import Propagation
@@ -48,6 +49,7 @@ class Feeds:
         share = parts.level.shares[NodeJob.OWN_JOBS]
         self.loop = ReaderLoop(clock, replicas, requests, report, share, lambda: parts.space.is_crowded, blame.stops)
         self._delete_leftovers = partial(delete_leftovers, clock, replicas, share)
+        self._delete_items = partial(delete_items, clock, replicas, share)
         self.indexes = Propagation(self.loop, clock, requests, BlockFills(requests, parts.tasks, share, scratch))
         self.regions = Regions(self.loop, parts, stale_items, blame.stops)
         trimming = partial(open_trimming, clock, parts.topology, blame.must_yield)
@@ -60,3 +62,4 @@ class Feeds:
             group.create_task(self.loop.run())
             group.create_task(self.rollover.run())
             group.create_task(self._delete_leftovers())
+            group.create_task(self._delete_items())

@@ -11,6 +11,7 @@ log position, and `readers.span.end` is that of the seal. Both are 0 until then.
 from __future__ import annotations
 
 from collections.abc import Callable
+from math import inf
 from typing import Final, NamedTuple
 
 from trizone.cluster.catalog.topology import Topology
@@ -118,8 +119,11 @@ class DestinationTrimming(StreamTrimming):
 
     def expire(self, before_ms: int) -> bytes | None:
         """Trim as any stream, but sooner if its table fills a disk, unless another stream keeps the rows anyway."""
-        streams = self.hosted.partition.readers.streams  # in a sealed partition, all have ended together
-        is_alone = sum(each.end == streams[self.reader.id].end for each in streams.values()) == 1
+        streams = self.hosted.partition.readers.streams
+        end = streams[self.reader.id].end or inf
+        # Only a table's own stream counts, or two destinations would each spare the other's rows.
+        others = (each for label, each in streams.items() if not label.startswith(KINESIS_LABEL))
+        is_alone = not any(each.first < end <= (each.end or inf) for each in others)
         if is_alone and self._must_yield(self.hosted):
             before_ms = max(before_ms, int((self._clock.wall() - LOW_SPACE_RETENTION_SECONDS) * 1000))
         return super().expire(before_ms)

@@ -204,6 +204,10 @@ class Feature(IntEnum):
     """A table's manifest keeps the periods before a gap, and the catalog records that recovery was turned off. An older
     auto-admin would prune those periods, and leave that record behind."""
 
+    ENDED_DESTINATIONS = 57
+    """A disabled Kinesis destination keeps its stream, also in a deleted table, and auto-admin answers
+    `Admin/DiscardStreams`. An older process would take that destination for an active one."""
+
 
 SUPPORTED_LEVEL = int(max(Feature))
 """The highest level that this version can read."""

@@ -258,10 +258,11 @@ class AutoAdminSettings(Settings, frozen=True, kw_only=True, forbid_unknown_fiel
     create_timeout: Seconds = 10.0
     """How long a new table's partitions may take to elect their leaders."""
     stream_retention: Seconds = 86_400.0
-    """How long the streams of a deleted table are kept, up to a day. Give it the value that the storage nodes have."""
-    deleted_tables_kept: Annotated[int, Meta(ge=0)] = 8
-    """How many deleted tables keep their streams. Each holds its partitions' disk space, memory and open files. 0:
-    streams are deleted with their table."""
+    """How long the streams of a deleted table or a disabled Kinesis destination are kept, up to a day. Give it the
+    value that the storage nodes have."""
+    deleted_tables_kept: Annotated[int, Meta(ge=-1)] = -1
+    """How many deleted tables keep their streams; older ones lose their records early. -1: all, but 8 in an ephemeral
+    cluster. 0: streams are deleted with their table."""
     archive_interval: Annotated[float, Meta(gt=0, le=20)] = 1.0
     """Seconds between two uploads of a table's changes to the archive."""
     archive_bytes_per_second: Bytes = 32 << 20

@@ -6,7 +6,7 @@ before it are the types of its fields.
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 from datetime import UTC, datetime
 from typing import Literal
 
@@ -119,16 +119,25 @@ def label_at(time: float) -> str:
 Precision = Literal["", "MILLISECOND", "MICROSECOND"]
 KINESIS_LABEL = "kinesis-"
 """Begins the label of a Kinesis destination's stream."""
+UNDELIVERED_DISCARDED = "Changes that had not been delivered were discarded"
 
 
 class KinesisDestination(Base, frozen=True):
-    """A table's Kinesis destination. While it is active, nodes keep its changes in a `stream` that no client sees."""
+    """A table's Kinesis destination. Nodes keep its changes in a `stream` that no client sees.
+
+    The stream is disabled with the destination, and stays until its records are delivered or have expired.
+    """
 
     stream_arn: str
     status: Literal["ACTIVE", "DISABLED", "ENABLE_FAILED"]
     precision: Precision = ""
     description: str = ""
     stream: TableStream | None = None
+
+    def ended(self, now: float) -> KinesisDestination:
+        """Return it as disabled. Its stream takes no later change."""
+        stream = self.stream and msgspec.structs.replace(self.stream, disabled=self.stream.disabled or now)
+        return msgspec.structs.replace(self, status="DISABLED", stream=stream)
 
 
 class Attachments(Base, frozen=True):
@@ -438,13 +447,29 @@ class Table(Base, frozen=True):
     @property
     def destination(self) -> KinesisDestination | None:
         """The Kinesis destination that is active."""
-        return self.destinations[-1] if self.destinations and self.destinations[-1].stream else None
+        return self.destinations[-1] if self.destinations and self.destinations[-1].status == "ACTIVE" else None
 
     @property
     def stored_streams(self) -> tuple[TableStream, ...]:
-        """The streams that storage nodes keep: the table's own, and that of its Kinesis destination."""
-        hidden = self.destinations[-1].stream if self.destinations else None
-        return self.streams if hidden is None else (*self.streams, hidden)
+        """The streams that storage nodes keep: the table's own, and those of its Kinesis destinations."""
+        return (*self.streams, *(each.stream for each in self.destinations if each.stream is not None))
+
+    def without_streams(self, labels: Collection[str], note: str) -> Table:
+        """Return the table without these disabled streams. A Kinesis destination that loses its own gets the `note`."""
+
+        def is_gone(stream: TableStream | None) -> bool:
+            return stream is not None and bool(stream.disabled) and stream.label in labels
+
+        gone = [each.label for each in self.streams if is_gone(each)]
+        return msgspec.structs.replace(
+            self,
+            streams=tuple(each for each in self.streams if each.label not in gone),
+            stream_attachments={label: each for label, each in self.stream_attachments.items() if label not in gone},
+            destinations=tuple(
+                msgspec.structs.replace(each, stream=None, description=note) if is_gone(each.stream) else each
+                for each in self.destinations
+            ),
+        )
 
     @property
     def open_streams(self) -> list[TableStream]:

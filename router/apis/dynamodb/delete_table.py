@@ -41,11 +41,11 @@ async def handle(body: dict[str, Any], context: RequestContext) -> dict[str, Any
             "Resource cannot be deleted as it is currently protected against deletion. "
             "Disable deletion protection first."
         )
-    # Give the table's Kinesis destination time to receive the last changes.
+    # Give the table's Kinesis destination time to receive the last changes before the response.
     if table.destination is not None:
         from trizone.router.triggers.kinesis_destinations import drain
 
-        await drain(table, context)
+        await drain(table.destination, context)
         await _find_again(table, context)
     items, size, _ = await counts(table, context)
     now = context.clock.wall()

@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
+from bisect import bisect_right
 from typing import Any
 
 import orjson
 
 from trizone.api.arns import parse_stream_arn
-from trizone.api.tables.attachments import stream_owners
-from trizone.cluster.catalog.topology import Topology
+from trizone.api.tables.attachments import all_stream_owners, stream_owners
+from trizone.dynamo.table import Table
 from trizone.router.access.permissions import on_streams
 from trizone.router.core.api import OperationSpec
 from trizone.router.core.catalog import unproven
@@ -27,25 +28,24 @@ def plan(body: dict[str, Any], context: RequestContext) -> Plan:
 
     async def run() -> bytes:
         if "TableName" in body:
-            names = {name := own_table_name(body["TableName"], context.region, context.account_id)}
+            name = own_table_name(body["TableName"], context.region, context.account_id)
             await _require_news_of(name, context)
-            topology = context.catalog.topology
+            owners = {name: list(stream_owners(context.catalog.topology, name))}
         else:
             await context.catalog.refresh()
-            topology = context.catalog.topology
-            # `remains` are deleted tables whose streams can still be read.
-            names = {*topology.table_names(), *(each.deleted_name for each in topology.remains)}
+            owners = all_stream_owners(context.catalog.topology)
+        first_labels = {name: _first_labels(tables) for name, tables in owners.items()}
         found = {
-            _place(topology, name, stream.label): {
+            _place(first_labels[name], name, stream.label): {
                 "StreamArn": stream_arn(table, stream, context.region, context.account_id),
                 "TableName": name,
                 "StreamLabel": stream.label,
             }
-            for name in names
-            for table in stream_owners(topology, name)
+            for name, tables in owners.items()
+            for table in tables
             for stream in readable_streams(table, context)
         }
-        after = _place(topology, *start) if start else ()
+        after = _place(first_labels.get(start[0], []), *start) if start else ()
         left = [found[place] for place in sorted(found) if place > after]
         page = left[: body.get("Limit", STREAMS_MAX)]
         more = {"LastEvaluatedStreamArn": page[-1]["StreamArn"]} if len(page) < len(left) else {}
@@ -65,13 +65,17 @@ async def _require_news_of(name: str, context: RequestContext) -> None:
         raise unproven()
 
 
-def _place(topology: Topology, name: str, label: str) -> tuple[str, int, str]:
+def _first_labels(owners: list[Table]) -> list[str]:
+    """Return the sorted labels of the first stream of each of these tables."""
+    return sorted(each.streams[0].label for each in owners if each.streams)
+
+
+def _place(first_labels: list[str], name: str, label: str) -> tuple[str, int, str]:
     """Return a stream's place in the list: by name as in ARNs, the newest table of a name first, and then by label.
 
     Labels are times. The order does not depend on whether a table or stream still exists, so pages stay correct.
     """
-    owners = stream_owners(topology, name)
-    newer_tables = sum(bool(each.streams) and each.streams[0].label > label for each in owners)
+    newer_tables = len(first_labels) - bisect_right(first_labels, label)
     return f"{name}/", newer_tables, label
 
 

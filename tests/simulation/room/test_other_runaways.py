@@ -286,24 +286,6 @@ def test_the_verdict_of_a_dead_node_costs_no_backlog():
     run(story)
 
 
-@pytest.mark.rotating
-def test_a_deleted_table_keeps_its_stream_if_only_a_silent_node_blames_it():
-    async def story(site):
-        site.limit_disks(1 << 30, [site.b, site.c])
-        await site.make(RUNAWAY, **STREAMED)
-        await site.fill(lambda number: site.write(number, 100_000), seconds=4)
-        assert blamed(site)
-        assert not site.a.node.space.short
-        site.a.process.stop()
-        await asyncio.sleep(4)
-        await site.must("DeleteTable", TableName=RUNAWAY)
-        await asyncio.sleep(5)
-        assert site.topology.remains
-        site.a.process.resume()
-
-    run(story)
-
-
 def test_a_stream_is_not_discarded_while_older_nodes_would_keep_its_records():
     async def story(site):
         await site.make(RUNAWAY, **STREAMED)

@@ -124,11 +124,27 @@ def test_a_stream_keeps_its_records_until_it_is_discarded(run):
 
 
 @pytest.mark.rotating
-def test_a_deleted_table_that_filled_the_disks_keeps_no_stream(run):
+def test_deleting_a_table_whose_items_filled_the_disks_frees_them_and_keeps_its_stream(run):
+    async def story(site):
+        await site.make(RUNAWAY)
+        await site.fill(lambda number: site.write(number, 100_000))
+        await site.must("UpdateTable", TableName=RUNAWAY, **STREAMED)
+        await site.must("DeleteItem", TableName=RUNAWAY, Key={"id": {"S": "1"}})
+        await site.must("DeleteTable", TableName=RUNAWAY)
+        assert await until(lambda: not any(node.node.space.is_crowded for node in site.cluster.nodes), 60, 1)
+        assert site.topology.remains
+
+    run(story)
+
+
+@pytest.mark.rotating
+def test_a_deleted_table_that_filled_the_disks_keeps_its_stream_until_that_is_discarded(run):
     async def story(site):
         await site.make(RUNAWAY, **STREAMED)
         await site.fill(overwrite(site))
         await site.must("DeleteTable", TableName=RUNAWAY)
+        await asyncio.sleep(20)
+        assert len(await site.discard_stream()) == 1
         assert await until(lambda: not any(node.node.space.is_crowded for node in site.cluster.nodes), 20, 1)
         assert not site.topology.remains
 

@@ -2,6 +2,8 @@
 
 import asyncio
 from collections import defaultdict
+from contextlib import contextmanager
+from functools import partial
 from unittest.mock import patch
 
 import pytest
@@ -9,11 +11,15 @@ from msgspec.structs import replace
 
 from tests.simulation.harness.linked_regions import EAST, TABLE, WEST
 from tests.simulation.harness.splitting_table import run_splitting
+from tests.simulation.identity.world import operator_of
 from tests.support.fakes.kinesis import FakeKinesis
+from tests.support.mutants.patches import edited, nothing_async, replaced
+from tests.support.mutants.registry import Mutants
+from tests.support.mutants.suites import MutantTests
 from tests.support.waiting import until
 from trizone.cluster import ledger
 from trizone.cluster.catalog.topology import Topology
-from trizone.cluster.clients.commands import _internal_table
+from trizone.cluster.clients.commands import DiscardStreams, _internal_table
 from trizone.cluster.consumer.progress_table import PURPOSE
 from trizone.cluster.features import Feature
 from trizone.cluster.net.aws_client import AwsClient
@@ -25,10 +31,16 @@ pytestmark = pytest.mark.extended
 ITEMS = range(12)
 
 
-@pytest.fixture
-def kinesis():
+@contextmanager
+def fake_kinesis():
     fake = FakeKinesis(EAST, WEST)
     with patch.object(AwsClient, "send", staticmethod(fake.send)):
+        yield fake
+
+
+@pytest.fixture
+def kinesis():
+    with fake_kinesis() as fake:
         yield fake
 
 
@@ -57,6 +69,11 @@ async def listed(table, region=EAST):
 
 async def description(table):
     return (await listed(table))[-1].get("DestinationStatusDescription", "")
+
+
+async def disable(table):
+    with patch("tests.simulation.harness.client.TIMEOUT_RANGE_S", (30, 30)):
+        await table.regions.call(EAST, "DisableKinesisStreamingDestination", **named())
 
 
 def versions(kinesis, region=EAST):
@@ -176,9 +193,13 @@ def test_low_space_loses_no_change_that_the_tables_stream_keeps_anyway(kinesis):
 
 
 @pytest.mark.rotating
-def test_disabling_frees_the_rows_of_active_and_sealed_partitions(kinesis):
+@pytest.mark.parametrize("end", ["delivered", "expired", "discarded", "upgrading"])
+def test_a_disabled_destination_frees_the_rows_of_active_and_sealed_partitions(kinesis, end):
     async def story(table):
         regions = table.regions
+        if end == "expired":
+            admin = regions.clusters[EAST].auto_admin
+            admin._settings = replace(admin._settings, stream_retention=20)
         with patch("tests.simulation.harness.splitting_table.STREAM", {"StreamEnabled": False}):
             await begin(table)
         id_ = regions.topology(EAST).table_named(TABLE).id
@@ -188,10 +209,14 @@ def test_disabling_frees_the_rows_of_active_and_sealed_partitions(kinesis):
         await table.write(ITEMS)
         await asyncio.sleep(10)
         assert sum(bool(hosted.partition.readers) for hosted in replicas(table, id_)) == 9
-        with patch("tests.simulation.harness.client.TIMEOUT_RANGE_S", (30, 30)):
-            await regions.call(EAST, "DisableKinesisStreamingDestination", **named())
-        assert "discarded" in await description(table)
-        assert await until(lambda: not any(hosted.partition.readers for hosted in replicas(table, id_)), step=0.05)
+        with patch.object(Topology, "enabled", lambda _, each: end != "upgrading" or each < Feature.ENDED_DESTINATIONS):
+            await disable(table)
+        kinesis.is_down = end != "delivered"
+        if end == "discarded":
+            await DiscardStreams(TABLE).run(operator_of(regions.clusters[EAST]))
+        assert await until(lambda: not any(hosted.partition.readers for hosted in replicas(table, id_)), 60, 0.05)
+        last_word = {"delivered": "", "upgrading": "discarded"}.get(end, end)
+        assert (await description(table)).rpartition(" ")[2] == last_word
         for hosted in replicas(table, id_):
             assert not list(hosted.store.rows(layout.CHANGE, layout.prefix_end(layout.CHANGE)))
             names = [key for key, _ in hosted.store.rows(layout.META, layout.prefix_end(layout.META))]
@@ -226,3 +251,116 @@ def test_nothing_is_stored_below_the_feature_level():
         assert await listed(table) == []
 
     run_splitting(story, EAST)
+
+
+async def check_delivered(table, kinesis, expected):
+    """Kinesis returns and gets exactly these versions in order, and nothing is left of the disabled destinations."""
+
+    def ended_streams():
+        tables = (record.table for record in table.regions.topology(EAST).tables.values())
+        return [each for owner in tables for each in owner.stored_streams if each.disabled]
+
+    kinesis.is_down = False
+    await until(lambda: first_arrivals(kinesis) == expected and not ended_streams(), 90, 0.5)
+    assert first_arrivals(kinesis) == expected, "Kinesis gets other changes"
+    assert not ended_streams(), "a delivered stream stays"
+
+
+async def disabled_in_an_outage(table, kinesis):
+    await table.write(ITEMS)
+    await table.split(*table.partitions())
+    await table.write(ITEMS)
+    await disable(table)
+    await table.write(ITEMS)
+    (shown,) = await listed(table)
+    assert shown["DestinationStatus"] == "DISABLED"
+    await table.regions.clusters[EAST].routers[0].crash()
+    await table.regions.start()
+    deliver(table)
+    await check_delivered(table, kinesis, {name: [1, 2] for name in table.written})
+    assert await description(table) == ""
+    assert await until(lambda: not progress_rows(table), step=0.05)
+
+
+async def enabled_again(table, kinesis, *, is_deleted):
+    """Kinesis refuses the old changes for longer than the new ones."""
+    regions = table.regions
+    await table.write(ITEMS)
+    if is_deleted:
+        with patch("tests.simulation.harness.client.TIMEOUT_RANGE_S", (30, 30)):
+            await regions.call(EAST, "DeleteTable")
+        await regions.create(EAST)
+    else:
+        await disable(table)
+    await table.write(ITEMS)
+    kinesis.is_down, kinesis.throttles = False, lambda record: record["dynamodb"]["NewImage"]["n"] == {"N": "1"}
+    await regions.call(EAST, "EnableKinesisStreamingDestination", **named())
+    await table.write(ITEMS)
+    await asyncio.sleep(5)
+    assert [each["DestinationStatus"] for each in await listed(table)] == ["ACTIVE"]
+    kinesis.throttles = lambda _: False
+    await check_delivered(table, kinesis, {name: [1, 3] for name in table.written})
+    assert {record["tableName"] for record in kinesis.records[EAST]} == {TABLE}
+    assert not regions.topology(EAST).remains
+
+
+def in_an_outage(story, **options):
+    """Run a story that begins with a table without a stream, whose active destination cannot be reached."""
+
+    async def whole(table):
+        with patch("tests.simulation.harness.splitting_table.STREAM", {"StreamEnabled": False}):
+            await begin(table)
+        kinesis.is_down = True
+        await story(table, kinesis, **options)
+
+    with fake_kinesis() as kinesis:
+        run_splitting(whole, EAST)
+
+
+ENDINGS = {
+    "disabled": partial(in_an_outage, disabled_in_an_outage),
+    "enabled again": partial(in_an_outage, enabled_again, is_deleted=False),
+    "deleted and made again": partial(in_an_outage, enabled_again, is_deleted=True),
+}
+OTHER_CHANGES = "Kinesis gets other changes"
+MUTANTS = Mutants()
+MUTANTS.add(
+    "disabling discards what is undelivered",
+    ENDINGS["disabled"],
+    OTHER_CHANGES,
+    edited("trizone.dynamo.table.KinesisDestination", "ended", "stream=stream)", "stream=None)"),
+)
+MUTANTS.add(
+    "a disabled destination gets later changes",
+    ENDINGS["disabled"],
+    OTHER_CHANGES,
+    edited("trizone.dynamo.table.KinesisDestination", "ended", "stream=stream)", "stream=self.stream)"),
+)
+MUTANTS.add(
+    "a delivered stream stays",
+    ENDINGS["disabled"],
+    "a delivered stream stays",
+    replaced("trizone.router.triggers.kinesis.KinesisHost", "discard_stream", nothing_async),
+)
+MUTANTS.add(
+    "new changes overtake those of the disabled destination",
+    ENDINGS["enabled again"],
+    OTHER_CHANGES,
+    replaced("trizone.router.triggers.kinesis", "must_wait", lambda *_: False),
+)
+MUTANTS.add(
+    "a deletion discards what is undelivered",
+    ENDINGS["deleted and made again"],
+    OTHER_CHANGES,
+    edited("trizone.autoadmin.catalog.remains", "_remains_of", "in destinations if", "in () if"),
+)
+
+
+@pytest.mark.rotating_repeats
+@pytest.mark.parametrize("name", ENDINGS)
+def test_a_destination_that_ends_in_an_outage_gets_exactly_the_earlier_changes(name):
+    ENDINGS[name]()
+
+
+class TestMutants(MutantTests):
+    mutants = MUTANTS

@@ -98,7 +98,7 @@ def irreversible_changes(state: TableState, stage: Stage) -> Iterator[str]:
             yield f"The stream ends{successor}. Its records stay readable for up to 24 hours."
         case Stage.KINESIS if live.destination is not None:
             if any(name.startswith("Disable") for name, _ in requests.kinesis(state)):
-                yield f"The Kinesis destination {live.destination.stream_arn} ends, with any undeliverable changes."
+                yield f"The Kinesis destination {live.destination.stream_arn} ends. It still gets earlier changes."
         case Stage.OLD_REPLICAS:
             yield from (f"The replica in {region} is deleted." for region in requests.removed_regions(state))
         case Stage.OLD_INDEXES:

@@ -35,6 +35,14 @@ def stream_owners(topology: Topology, name: str) -> Iterator[Table]:
     yield from (msgspec.structs.replace(each, name=name) for each in topology.remains if each.deleted_name == name)
 
 
+def all_stream_owners(topology: Topology) -> dict[str, list[Table]]:
+    """Return the `stream_owners` of every name, in one pass over the deleted tables."""
+    found = {table.name: [table] for table in filter(None, map(topology.table_named, topology.table_names()))}
+    for each in topology.remains:
+        found.setdefault(each.deleted_name, []).append(msgspec.structs.replace(each, name=each.deleted_name))
+    return found
+
+
 def stream_owner(topology: Topology, name: str, label: str) -> Table | None:
     """Return the table, deleted or not, that has this stream. The label "*" stands for any."""
     owners = stream_owners(topology, name)

@@ -37,7 +37,9 @@ def define_table(table: Parser) -> None:
 
     discard = table.add_subcommand("discard-stream", "delete the records of a table's disabled streams", _discard)
     discard.add_argument("table", metavar="NAME", help="the table's name")
-    discard.add_argument("--enabled", action="store_true", help="also replace the enabled stream by a new, empty one")
+    which = discard.add_mutually_exclusive_group()
+    which.add_argument("--enabled", action="store_true", help="also replace the enabled stream by a new, empty one")
+    which.add_argument("--deleted", action="store_true", help="take the deleted tables of this name instead")
     add_target(discard)
 
     hot = table.add_subcommand("hot", "show the most used and most throttled keys of a table and its indexes", _hot)
@@ -62,7 +64,7 @@ def _discard(arguments: argparse.Namespace) -> None:
     from trizone.cluster.clients.commands import DiscardStreams
     from trizone.toolkit.client import client_for
 
-    command = DiscardStreams(arguments.table, time.time() if arguments.enabled else 0.0)
+    command = DiscardStreams(arguments.table, time.time() if arguments.enabled else 0.0, arguments.deleted)
     for label in client_for(arguments).run(command):
         print(f"The stream {label} of table {arguments.table} is discarded.")
 

@@ -92,6 +92,11 @@ class CatalogChanges:
         except NoLeaderError:
             raise unavailable("No auto-admin answers") from None
 
+    async def discard_stream(self, table: Table, label: str, note: str) -> None:
+        """Remove the stream of a disabled Kinesis destination, whose description becomes `note`. Raises ApiError."""
+        request = admin_pb2.TableRequest(name=table.name, table=table.id, streams=[label], note=note)
+        await self._submit("Admin/DiscardStreams", request)
+
     async def drop_tombstones(self, tables: list[int]) -> None:
         """Drop the definitions of deleted global tables that were kept to notify other regions. Raises ApiError."""
         await self._submit("Admin/DropTombstones", admin_pb2.TableRequest(tombstones=tables))

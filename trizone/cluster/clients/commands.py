@@ -34,7 +34,7 @@ from trizone.cluster.runtime.text_files import closest, suggestion
 from trizone.cluster.wire import admin_pb2, common_pb2
 from trizone.dynamo.errors import unavailable, validation
 from trizone.dynamo.journals import in_state
-from trizone.dynamo.table import Journal, Table, encode_table, label_at
+from trizone.dynamo.table import UNDELIVERED_DISCARDED, Journal, Table, encode_table, label_at
 from trizone.dynamo.throughput_limits import Mode
 
 PATH: Final = "/trizone/commands/"
@@ -125,32 +125,50 @@ class ThrottleTable(AdminCommand[bool], frozen=True):
         return policy_of(topology).applies_to(table)
 
 
-class DiscardStreams(AdminCommand[list[str]], frozen=True):
+class DiscardStreams(AdminCommand[list[str]], frozen=True, omit_defaults=True):
     """Ends a table's disabled streams before their time, which frees their records. Returns their labels.
 
     With `renewed_at`, a time in seconds since the epoch, the enabled stream goes too, and a new one takes its place.
+    With `is_deleted`, or if no table has the name now, it ends the streams of the deleted tables that had it.
     """
 
     table: str
     renewed_at: Annotated[float, msgspec.Meta(ge=0, le=1 << 34)] = 0.0
+    is_deleted: bool = False
 
     async def run(self, admin: AdminConnection) -> list[str]:
         """Remove them from the table's definition. Storage nodes trim a stream that is not listed there."""
-        if not (await admin.topology()).enabled(Feature.DISCARDED_STREAMS):
-            raise validation("Older storage nodes would keep the stream's records: finish the upgrade first.")
+        topology = await admin.topology()
+        remains = [each for each in topology.remains if each.deleted_name == self.table]
+        of_deleted = self.is_deleted or bool(remains and topology.table_named(self.table) is None)
+        if not topology.enabled(Feature.ENDED_DESTINATIONS if of_deleted else Feature.DISCARDED_STREAMS):
+            raise validation("Older processes would keep the stream's records: finish the upgrade first.")
+        return await (self._of_deleted(admin, remains) if of_deleted else self._of_live(admin))
+
+    async def _of_deleted(self, admin: AdminConnection, remains: list[Table]) -> list[str]:
+        if not remains:
+            raise validation(f"No deleted table {self.table!r} has a stream.")
+        for table in remains:
+            labels = [each.label for each in table.stored_streams]
+            request = admin_pb2.TableRequest(
+                cluster_id=admin.cluster_id, name=self.table, table=table.id, streams=labels
+            )
+            raise_for_error(await admin.call("Admin/DiscardStreams", request, admin_pb2.TableReply))
+        return [each.label for table in remains for each in table.stored_streams]
+
+    async def _of_live(self, admin: AdminConnection) -> list[str]:
         labels: list[str] = []
 
         def without_streams(old: Table) -> Table:
-            labels[:] = [each.label for each in old.streams if each.disabled or self.renewed_at]
+            if (stream := old.stream) is not None and self.renewed_at:
+                enabled = max(self.renewed_at, stream.enabled + 1)  # no two streams have one label
+                renewed = replace(stream, label=label_at(enabled), enabled=enabled)
+                old = replace(old, streams=(*old.streams[:-1], replace(stream, disabled=enabled), renewed))
+            labels[:] = [each.label for each in old.stored_streams if each.disabled]
             if not labels:
                 lacks = "disabled stream. Disable its stream first, or add --enabled" if old.stream else "stream"
                 raise validation(f"Table {self.table} has no {lacks}.")
-            kept = old.stream
-            if kept is not None and self.renewed_at:
-                enabled = max(self.renewed_at, kept.enabled + 1)  # no two streams have one label
-                kept = replace(kept, label=label_at(enabled), enabled=enabled)
-            attachments = {label: each for label, each in old.stream_attachments.items() if label not in labels}
-            return replace(old, streams=() if kept is None else (kept,), stream_attachments=attachments)
+            return old.without_streams(labels, UNDELIVERED_DISCARDED)
 
         await _change_table(admin, self.table, without_streams)
         return labels

@@ -39,7 +39,7 @@ class WatchRequest(_message.Message):
     def __init__(self, cluster_id: _Optional[str] = ..., epoch: _Optional[int] = ..., version: _Optional[int] = ..., router: _Optional[_Union[_common_pb2.RouterRecord, _Mapping]] = ..., supported_level: _Optional[int] = ..., region_levels: _Optional[_Mapping[str, int]] = ..., refusals: _Optional[_Iterable[str]] = ..., broken_links: _Optional[_Iterable[_Union[_node_pb2.BrokenLink, _Mapping]]] = ..., expiring_certificates: _Optional[_Iterable[_Union[_common_pb2.ExpiringCertificate, _Mapping]]] = ...) -> None: ...
 
 class TableRequest(_message.Message):
-    __slots__ = ("cluster_id", "name", "definition", "schema_version", "table_version", "tombstones", "record", "inherits_key")
+    __slots__ = ("cluster_id", "name", "definition", "schema_version", "table_version", "tombstones", "record", "inherits_key", "table", "streams", "note")
     CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
     NAME_FIELD_NUMBER: _ClassVar[int]
     DEFINITION_FIELD_NUMBER: _ClassVar[int]
@@ -48,6 +48,9 @@ class TableRequest(_message.Message):
     TOMBSTONES_FIELD_NUMBER: _ClassVar[int]
     RECORD_FIELD_NUMBER: _ClassVar[int]
     INHERITS_KEY_FIELD_NUMBER: _ClassVar[int]
+    TABLE_FIELD_NUMBER: _ClassVar[int]
+    STREAMS_FIELD_NUMBER: _ClassVar[int]
+    NOTE_FIELD_NUMBER: _ClassVar[int]
     cluster_id: str
     name: str
     definition: bytes
@@ -56,7 +59,10 @@ class TableRequest(_message.Message):
     tombstones: _containers.RepeatedScalarFieldContainer[int]
     record: _common_pb2.KindRecord
     inherits_key: bool
-    def __init__(self, cluster_id: _Optional[str] = ..., name: _Optional[str] = ..., definition: _Optional[bytes] = ..., schema_version: _Optional[int] = ..., table_version: _Optional[int] = ..., tombstones: _Optional[_Iterable[int]] = ..., record: _Optional[_Union[_common_pb2.KindRecord, _Mapping]] = ..., inherits_key: _Optional[bool] = ...) -> None: ...
+    table: int
+    streams: _containers.RepeatedScalarFieldContainer[str]
+    note: str
+    def __init__(self, cluster_id: _Optional[str] = ..., name: _Optional[str] = ..., definition: _Optional[bytes] = ..., schema_version: _Optional[int] = ..., table_version: _Optional[int] = ..., tombstones: _Optional[_Iterable[int]] = ..., record: _Optional[_Union[_common_pb2.KindRecord, _Mapping]] = ..., inherits_key: _Optional[bool] = ..., table: _Optional[int] = ..., streams: _Optional[_Iterable[str]] = ..., note: _Optional[str] = ...) -> None: ...
 
 class TableReply(_message.Message):
     __slots__ = ("table", "epoch", "version", "error_type", "error_message", "not_leader", "leader", "in_doubt")

@@ -68,7 +68,7 @@ TABLE_RULES: Final = {
     "global_indexes": FieldRule(),  # each index follows INDEX_RULES
     "vector_indexes": FieldRule(feature="VECTOR_INDEXES"),  # each index follows INDEX_RULES
     "streams": FieldRule(Scope.AFTER_LOADING | Scope.SCHEMA),  # a cluster restore starts a new one with the same view
-    "destinations": FieldRule(Scope.RESET_ON_JOIN),  # the active one's stream is in the schema; restored disabled
+    "destinations": FieldRule(Scope.RESET_ON_JOIN),  # their streams are in the schema; restored disabled
     "ttl_attribute": FieldRule(Scope.CLUSTER_RESTORE | Scope.AFTER_LOADING | Scope.SHARED | Scope.SCHEMA),
     "ttl_changed": FieldRule(),
     "deletion_protection": FieldRule(

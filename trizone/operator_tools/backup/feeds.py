@@ -29,12 +29,12 @@ DISABLED_BY_RESTORE: Final = "A cluster restore has disabled it; enable it to se
 
 
 def disabled_destinations(table: Table, translation: Translation) -> tuple[KinesisDestination, ...]:
-    """Return the table's Kinesis destinations with new ARNs. The active one, which has a `stream`, is disabled."""
+    """Return the table's Kinesis destinations with new ARNs. The active one is disabled, and none has records."""
     off = (
-        replace(each, status="DISABLED", description=DISABLED_BY_RESTORE, stream=None) if each.stream else each
+        replace(each, status="DISABLED", description=DISABLED_BY_RESTORE) if each.status == "ACTIVE" else each
         for each in table.destinations
     )
-    return tuple(replace(each, stream_arn=translation.apply(each.stream_arn)) for each in off)
+    return tuple(replace(each, stream_arn=translation.apply(each.stream_arn), stream=None) for each in off)
 
 
 def list_destination(former: Table, restored: Table, listing: RestoreListing, aws: AwsCommands) -> None:
