@@ -142,7 +142,10 @@ def start[T](work: Callable[[], Awaitable[T]]) -> asyncio.Task[T | Exception]:
 def unwrap[T](result: T | Exception) -> T:
     """Return the value of a task from `start`, or raise its error."""
     if isinstance(result, Exception):
-        raise result
+        try:
+            raise result
+        finally:
+            del result  # its traceback holds this frame, and the cycle would keep the callers' data too
     return result
 
 
