@@ -13,6 +13,7 @@ from tests.simulation.harness.linked_regions import EAST, TABLE, WEST, run
 from tests.simulation.harness.noticed import noticed_errors
 from tests.support.waiting import until
 from trizone.cluster.wire import regions_pb2
+from trizone.dynamo.keys import row_key
 from trizone.dynamo.regions import replica_of
 from trizone.storagenode.storage import layout
 
@@ -32,6 +33,7 @@ class HealingTable:
     async def begin(self, *, replicated=True):
         await self.regions.start()
         await self.regions.create(EAST)
+        self._definition = self.regions.topology(EAST).table_named(TABLE)
         expiry = {"Enabled": True, "AttributeName": "ends"}
         await self.regions.call(EAST, "UpdateTimeToLive", TimeToLiveSpecification=expiry)
         if replicated:
@@ -54,6 +56,9 @@ class HealingTable:
             if lives_s is not None:
                 item["ends"] = {"N": str(int(self.regions.clusters[region].nodes[0].clock.wall() + lives_s))}
             await self.call(region, "PutItem", Item=item)
+
+    def row_key(self, id_):
+        return row_key(self._definition.keys, self._definition.attribute_types, {"id": {"S": id_}})
 
     async def delete(self, region, *ids):
         for id_ in ids:
@@ -121,10 +126,16 @@ class HealingTable:
 
     # --- waiting ---
 
+    def leaders(self, region):
+        nodes = self.regions.clusters[region].nodes
+        return [hosted for node in nodes for hosted in node.hosted_of(TABLE) if hosted.owns_keys]
+
+    def has_locks(self, region):
+        return any(hosted.partition.items.marks for hosted in self.leaders(region))
+
     def has_tombstones(self, region):
-        replicas = [hosted for node in self.regions.clusters[region].nodes for hosted in node.hosted_of(TABLE)]
         bounds = layout.TOMBSTONE, layout.prefix_end(layout.TOMBSTONE)
-        return any(list(hosted.store.rows(*bounds)) for hosted in replicas if hosted.owns_keys)
+        return any(list(hosted.store.rows(*bounds)) for hosted in self.leaders(region))
 
     async def forgets_tombstones(self, *regions):
         await asyncio.sleep(0.5)  # a write is answered before it is applied
