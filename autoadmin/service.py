@@ -27,6 +27,7 @@ from trizone.autoadmin.calls.rows import RowRelay
 from trizone.autoadmin.calls.tables import Tables
 from trizone.autoadmin.calls.users import Users
 from trizone.autoadmin.catalog.changes import Catalog, CatalogChange
+from trizone.autoadmin.catalog.copied_files import with_copies_judged
 from trizone.autoadmin.catalog.histories import with_members
 from trizone.autoadmin.catalog.lazy_partitions import is_clearable, with_followers, without_any_table
 from trizone.autoadmin.catalog.zones import ZoneCorrections
@@ -167,6 +168,9 @@ class AutoAdmin:
                 or with_namesakes(catalog, self._control.view)
                 or with_members(catalog, self._member.group_members)
             )
+        )
+        self._periodic.append(
+            lambda catalog: with_copies_judged(catalog, self._control.view.copies(self._control.now()))
         )
         if lazy_partitions:
             self._tables.creates_lazy_partitions = True

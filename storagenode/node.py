@@ -54,6 +54,7 @@ from trizone.storagenode.control.catalog_writer import CatalogWriter
 from trizone.storagenode.control.identity_guard import IdentityGuard
 from trizone.storagenode.control.rejoining import NodeRemovedError, RemovalWatch
 from trizone.storagenode.control.reports import Reports, ordered_drops
+from trizone.storagenode.core.copied_files import last_copy
 from trizone.storagenode.core.identity import (
     DowngradeGuard,
     GivenUpError,
@@ -262,6 +263,7 @@ class StorageNode:
         self._counts = FlushCounts(None if settings.ephemeral else disk, data)
         self.log, recovered, stop = open_log(disk, settings, self.identity, seams.stores, self._counts)
         self._opened.callback(self.log.close)
+        self._copy = "" if settings.ephemeral else last_copy(disk, data)
         folder = SnapshotFolder(disk, f"{data}/snapshots")
         folder.open()
         review_stores(disk, data, stop, recovered, custody := Custody(seams.stores, folder, self.log))
@@ -402,6 +404,7 @@ class StorageNode:
         parts = NodeParts(
             settings=self.settings,
             identity=self.identity,
+            copy=self._copy,
             topology=topology,
             clock=clock,
             tasks=self.tasks,

@@ -19,6 +19,7 @@ from msgspec.structs import replace
 
 from trizone.autoadmin.archive.claim import FolderClaim
 from trizone.autoadmin.catalog.changes import Catalog, CatalogChange
+from trizone.autoadmin.catalog.copied_files import with_all_tables_copied
 from trizone.autoadmin.catalog.record_changes import with_records
 from trizone.cluster.archive import names
 from trizone.cluster.archive.catalog_copy import CATALOGS, LATEST, RETIRED_CATALOGS, CatalogCopy, cluster_backup_key
@@ -39,6 +40,7 @@ def with_fork(catalog: Catalog, parent: str, reason: str, now: float, random: by
 
     If `parent` is itself a fork, some finished backups may still point to an older folder, from which it was copying
     them. They are pointed to `parent` instead, because it may have their only copy by now.
+    The region's global tables then wait for another region to confirm or refill them.
     """
     root = ROOTS.get(catalog.topology.records, OWN)
     if root is None or root.name != parent:
@@ -51,7 +53,8 @@ def with_fork(catalog: Catalog, parent: str, reason: str, now: float, random: by
         source = backup.source
         if source and source.backup and source.root != parent and backup.is_of(root):
             moved[key] = replace(backup, source=replace(source, root=parent))
-    return with_records(catalog, BACKUPS, moved, with_records(catalog, ROOTS, {OWN: new}))
+    change = with_records(catalog, BACKUPS, moved, with_records(catalog, ROOTS, {OWN: new}))
+    return with_all_tables_copied(catalog, change)
 
 
 async def inherited_manifest(claim: FolderClaim, table: int) -> TableManifest:

@@ -151,6 +151,10 @@ class View:
         """Nodes that auto-admin or a reporting node heard lately."""
         return frozenset(node for node, at in self.heard.items() if now - at <= SILENT_SECONDS * self.timer_scale)
 
+    def copies(self, now: float) -> dict[int, str]:
+        """Return how each live node names the last time at which its files were copied; "" if they never were."""
+        return {node: self.nodes[node].report.copy for node in self.live(now)}
+
     def short_of_space(self) -> frozenset[int]:
         """Nodes that report a disk without enough space."""
         return frozenset(node for node, seen in self.nodes.items() if seen.report.short_of_space)

@@ -85,6 +85,7 @@ class Reports:
         self._cpu = cpu
         self.replicas = ReplicaReports(parts.clock, parts.replicas, propagation)
         self._identity = parts.identity
+        self._copy = parts.copy
         self._place = place
         self._clock = parts.clock
         self._catalog = catalog
@@ -109,6 +110,7 @@ class Reports:
             # After a refused update (`gap`), claiming to have no catalog makes auto-admin send all of it.
             catalog_epoch=0 if self._catalog.gap else self._catalog.topology.epoch,
             catalog_version=0 if self._catalog.gap else self._catalog.topology.version,
+            copy=self._copy,
             history=history.id if is_history_known else None,
             branch=history.branch,
             pid=os.getpid(),

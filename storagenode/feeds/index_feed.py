@@ -52,7 +52,7 @@ class Image(NamedTuple):
 
 
 class Images(NamedTuple):
-    """A change, decoded once for all indexes. `stamp` and `flags` are those of the write."""
+    """A change, decoded once for all indexes. `stamp` is the partition's clock then, and `flags` are the write's."""
 
     key: bytes
     before: Image | None
@@ -69,10 +69,10 @@ def image_of(key: bytes, stored: bytes) -> Image:
 
 def images_of(change: Change) -> Images:
     """The items before and after a change. Raises CorruptItem."""
-    flags, _, stamp = codec.summary_of(change.after)
+    flags = codec.summary_of(change.after)[0]
     before = image_of(change.key, change.before) if change.before else None
     after = None if flags & codec.TOMBSTONE else image_of(change.key, change.after)
-    return Images(change.key, before, after, stamp, flags & ~codec.TOMBSTONE)
+    return Images(change.key, before, after, change.clock, flags & ~codec.TOMBSTONE)
 
 
 class FedRow(msgspec.Struct, frozen=True):

@@ -11,7 +11,7 @@ arrive. A region is *cut off* if it fell so far behind that its changes were giv
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from functools import partial
 from typing import Final
 from weakref import WeakKeyDictionary
@@ -52,6 +52,8 @@ class _LeaderState:
     tombstones_through: bytes = b""
     clock_at: int = 0
     term_at: int = 0
+    awaited_attempts: dict[int, set[bytes]] = field(default_factory=dict)
+    """By region: the attempts of transactions that must end before it may compare."""
 
 
 class Regions:
@@ -87,7 +89,7 @@ class Regions:
             responder.refuse(hosted.not_serving())
             return
         compared_with = request.digest.number or request.read_range.number
-        if compared_with and not hosted.partition.roll_call.has_passed(compared_with):
+        if compared_with and not self._may_compare(hosted, compared_with):
             responder.refuse(hosted.not_serving())
             return
         match kind:
@@ -125,6 +127,18 @@ class Regions:
             led = self._led[hosted] = _LeaderState(hosted.replica.epoch)
         return led
 
+    def _may_compare(self, hosted: HostedReplica, number: int) -> bool:
+        """Return whether the roll call has passed, and the transactions that the first comparison met have ended.
+
+        Their commits have old stamps, so a refill must see them.
+        """
+        if not hosted.partition.roll_call.has_passed(number):
+            return False
+        attempts = {mark.attempt for mark in hosted.partition.marks.values()}
+        awaited = self._of(hosted).awaited_attempts.setdefault(number, attempts)
+        awaited &= attempts
+        return not awaited
+
     def _read_changes(self, hosted: HostedReplica, request: storage_pb2.ReadChanges, responder: Responder) -> None:
         feed = self._loop.feed(hosted, region_reader(request.number))
         roll_call = hosted.partition.roll_call
@@ -152,7 +166,7 @@ class Regions:
         if settles and stamp > partition.applied.stamp and led.clock_at <= partition.applied.position:
             partition.items.clock.observe_stamp(stamp)
             led.clock_at = hosted.propose(encode_clock(stamp))
-        return reads.state_of(hosted.store, partition.readers, request.number, request.taken)
+        return reads.state_of(hosted.store, partition.readers, partition.marks.values(), request.number, request.taken)
 
     def _add_history(
         self, hosted: HostedReplica, table: Table, request: storage_pb2.ReadRegion, reply: storage_pb2.RegionReply
@@ -160,15 +174,13 @@ class Regions:
         """Hear the request's roll call, and add what it asks about this partition's history and the other region's."""
         partition, roll_call = hosted.partition, hosted.partition.roll_call
         reply.epoch, end = partition.applied.epoch, partition.readers.span.end
-        if request.unheard_ms:
-            self._stale_items.record_silence(hosted, request.number, request.unheard_ms / 1000)
         if request.HasField("roll_call") and request.roll_call.epoch == reply.epoch:
             led, testimonies = self._of(hosted), request.roll_call.testimonies
             if not roll_call.hear(request.number, testimonies, hosted.partition_id, hosted.keys, sealed=bool(end)):
                 reply.went_back = True
             elif not roll_call.has_passed(request.number) and led.term_at <= partition.applied.position:
                 led.term_at = hosted.propose(encode_term(request.roll_call.term))
-            self._stale_items.record_roll_call(hosted, table, request.number, went_back=reply.went_back)
+            self._stale_items.record_roll_call(hosted, table, request.number, has_failed=reply.went_back)
         if roll_call.has_passed(request.number):
             reply.term = roll_call.term
             reply.attestations.extend(roll_call.attestations(end or partition.applied.position))

@@ -36,6 +36,7 @@ class NodeParts:
 
     settings: StorageNodeSettings
     identity: Identity
+    copy: str  # names the last time at which its files were found to be copies; empty if they never were
     topology: Callable[[], Topology]  # returns the node's newest catalog of tables, partitions and nodes
     clock: Clock
     tasks: Tasks

@@ -2,6 +2,7 @@
 
 Those are clients' updates, conditional writes, transactions and consistent reads. Plain puts and deletes pass, even if
 a router has joined them with others in one *group*. So do the end of a transaction, and the service's own requests.
+Such a delete leaves a tombstone even if the item is missing, since the refill may bring it.
 """
 
 from __future__ import annotations
@@ -21,7 +22,9 @@ from trizone.storagenode.upkeep.stale_items import ItemAccess, StaleItemGuard
 
 def admitted_part(guard: StaleItemGuard, hosted: HostedReplica, responder: Responder, defer: Defer) -> Responder | None:
     """Return the responder for the calls that may be handled now, if any. The others are answered or deferred."""
-    if not hosted.serving or (admission := guard.admission(hosted)) is ItemAccess.SERVE:
+    admission = guard.admission(hosted) if hosted.serving else ItemAccess.SERVE
+    hosted.partition.items.may_lack_items = admission is not ItemAccess.SERVE
+    if admission is ItemAccess.SERVE:
         return responder
     request = responder.request
     if request.count and request.HasField("writes"):
@@ -34,8 +37,9 @@ def admitted_part(guard: StaleItemGuard, hosted: HostedReplica, responder: Respo
     if admission is ItemAccess.WAIT:
         first.refuse(hosted.not_serving())
     else:
-        assert hosted.partition.schema is not None
-        first.write(failure_of(being_refilled(hosted.partition.schema.name)))
+        table = hosted.partition.schema
+        assert table is not None
+        first.write(failure_of(being_refilled(table.name, table.region)))
     return None
 
 

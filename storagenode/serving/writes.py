@@ -10,6 +10,7 @@ from collections.abc import Callable
 from weakref import WeakSet
 
 from trizone.cluster.failures import failure_of
+from trizone.cluster.features import Feature
 from trizone.dynamo.errors import reply_trimmed
 from trizone.storagenode.connections.router_connection import Responder
 from trizone.storagenode.core.log_errors import LogCorrupt, LogTrimmed
@@ -54,6 +55,7 @@ class WriteHandler:
         self._find = parts.replicas.get
         self._clock = parts.clock
         self._tasks = parts.tasks
+        self._topology = parts.topology
         self._log = parts.reader
         self._pressure = pressure
         self._gate = gate
@@ -97,7 +99,9 @@ class WriteHandler:
             self._rollover.before_write(hosted, wall_ms)
         proposals = hosted.proposals
         position = proposals.next_position
-        decision = hosted.partition.decide(request, wall_ms, position, responder.first, self._rewinding.is_enabled)
+        decision = hosted.partition.decide(
+            request, wall_ms, position, responder.first, self._rewinding.is_enabled, self._keeps_stamps
+        )
         if is_limited and not isinstance(decision, Repeat):
             self._gate.warn_journal(hosted, request, decision.reply)
         responder = responder_for_part(decision.calls, responder, defer)
@@ -121,6 +125,9 @@ class WriteHandler:
             # A reply without a log entry reveals the item's current state, so it needs the lease, like a strong read.
             responder.refuse(hosted.not_serving())
         return False
+
+    def _keeps_stamps(self) -> bool:
+        return self._topology().required_level >= Feature.RETURNING_REGIONS
 
     async def _answer_retry(
         self, hosted: HostedReplica, position: int, operation_id: int, responder: Responder

@@ -64,6 +64,7 @@ from trizone.storagenode.state.received import HorizonCommand, raise_horizon
 from trizone.storagenode.state.regional import save_taken
 from trizone.storagenode.state.terms import TermCommand, begin_term, end_term, seal_terms
 from trizone.storagenode.state.transactions.marks import Marks, MarkUpdates
+from trizone.storagenode.state.transactions.prepare_stamps import dated_by_prepare, save_late_commit
 from trizone.storagenode.state.transactions.tokens import TokenUpdates
 from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.store import SCHEMA, Applied, StoreBroken, StoreRows, WriteBatch
@@ -307,6 +308,8 @@ class WriteBatchBuilder:
             case PreparesCommand():
                 self.marks.prepare(command.marks)
                 self._add_ids(command.operation_ids, position)
+            case CommitsCommand(keeps_stamps=True):
+                self._commit_as_prepared(command, position)
             case CommitsCommand():
                 self._finish_attempts(command.attempts, command.stamp, position, commit=True)
             case PrepareCommand():
@@ -422,13 +425,13 @@ class WriteBatchBuilder:
     def _write(self, key: bytes, written: bytes, old_size: int, position: int, local_stamp: int = 0) -> None:
         """Add an item's new stored bytes or tombstone, and everything that is derived from them.
 
-        `old_size` is 0 if the item did not exist. `local_stamp` is set for a write from another region, which carries
-        that region's stamp: it is this partition's clock when it accepted the write.
+        `old_size` is 0 if the item did not exist. `local_stamp` is this partition's clock, and is set if the write has
+        a stamp of its own: one from another region, an expiry or a commit.
         """
         flags, size, stamp = codec.summary_of(written)
         # Between regions, the higher stamp wins. `has_stamps_ahead` records that some item may have a stamp above this
         # partition's clock. A local write must then be stamped above the item that it replaces, or it would lose to it.
-        if not local_stamp:  # a write of this region
+        if not local_stamp:  # a write with the clock's stamp
             if stamp > self._stamp:
                 self._stamp = stamp
             if self._is_global and self.history.has_stamps_ahead:
@@ -463,6 +466,19 @@ class WriteBatchBuilder:
             if commit and mark.on_commit is not OnCommit.NOTHING:
                 self._write(key, _committed_item(key, mark, stamp, position), mark.old_size, position)
 
+    def _commit_as_prepared(self, command: CommitsCommand, position: int) -> None:
+        """Remove a global table's marks, and write what they hold under the stamps of their prepares."""
+        for key, mark in self.marks.finish(command.attempts):
+            if mark.on_commit is OnCommit.NOTHING:
+                continue
+            flags, stamp = dated_by_prepare(mark, command.stamp)
+            written = _committed_item(key, mark, stamp, position, flags)
+            if self.history.has_stamps_ahead:
+                written = self._above_replaced(key, written)
+            self._write(key, written, mark.old_size, position, command.stamp)
+            if flags & codec.COMMITTED_LATE:
+                save_late_commit(position, self.batch)
+
     def finish(self) -> WriteBatch:
         """Complete the batch with marks, change rows, operation ids and the applied position, and return it."""
         self.marks.write()
@@ -483,7 +499,7 @@ def _check_replaced(key: bytes, stored: bytes) -> None:
         raise StoreBroken(f"an item that a write replaces is damaged: {error}") from error
 
 
-def _committed_item(key: bytes, mark: Mark, stamp: int, position: int) -> bytes:
+def _committed_item(key: bytes, mark: Mark, stamp: int, position: int, flags: int = 0) -> bytes:
     """Return the stored bytes of a marked item once it is committed at this position: a tombstone for a delete."""
-    flags = codec.TOMBSTONE if mark.on_commit is OnCommit.DELETE else 0
+    flags |= codec.TOMBSTONE if mark.on_commit is OnCommit.DELETE else 0
     return codec.encode(key, mark.body, (flags, 0, mark.size, stamp, position))

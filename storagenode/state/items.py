@@ -46,6 +46,8 @@ class Items:
     def __init__(self, store: StoreRows, item_collection_bytes_max: int) -> None:
         self._store = store
         self.meter = UNMETERED
+        self.may_lack_items = False
+        """Whether the region may have gone back, so that the delete of a missing item must leave a tombstone."""
         self.in_flight = InFlightMaps()
         self.marks = Marks(store, self.in_flight)
         self.collections = ItemCollections(store, self.in_flight, item_collection_bytes_max)
@@ -90,6 +92,8 @@ class Items:
             return _refused(key, _MISSING, transaction_conflict(), marked_at)
         old, depends_on = self.current(key)
         outcome = decide_write(operation, old, self.indexed)
+        if self.may_lack_items and self._keeps_tombstones and _deletes_nothing(operation, old):
+            outcome = Changed(None, 0, b"")
         if isinstance(outcome, Changed):
             size = outcome.size
             write = Write(key, capacity.write_units(old.size, size), (), old, outcome, size, depends_on)
@@ -166,7 +170,7 @@ class Items:
         stored = logged = codec.encode(key, changed.body or b"", (flags, origin, changed.size, stamp, position))
         # If the old item may have a stamp above the clock, applying raises the write's stamp so that it wins in other
         # regions too. Later writes must see that stamp already, while the log gets the clock's.
-        if self._keeps_tombstones and self.clock.has_stamps_ahead and not origin:
+        if self._keeps_tombstones and self.clock.has_stamps_ahead and not (origin or flags & codec.WRITTEN_BY_SERVICE):
             stored = self._as_applied(key, logged)
         self._rows[key] = (position, None if changed.body is None else stored)
         if changed.body is None and self._keeps_tombstones:
@@ -214,6 +218,10 @@ class Items:
         if stored is not None:
             codec.verify(key, stored)
         return stored
+
+
+def _deletes_nothing(operation: ItemWrite, old: OldItem) -> bool:
+    return old.stored is None and isinstance(operation, storage_pb2.Delete) and not operation.condition.tree
 
 
 def _refused(key: bytes, old: OldItem, error: ApiError, depends_on: int) -> Write:

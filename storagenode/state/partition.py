@@ -20,6 +20,7 @@ from trizone.dynamo.expiry import expires_at, is_expired, needle_of
 from trizone.dynamo.expressions.lazy_item import view_of
 from trizone.dynamo.expressions.projection import projector_of
 from trizone.dynamo.indexes import charged_size
+from trizone.dynamo.regions import is_global
 from trizone.dynamo.table import Table, decode_table, encode_table
 from trizone.replication.messages import Entry
 from trizone.storagenode.state.applying import WriteBatchBuilder, last_delete
@@ -126,17 +127,19 @@ class PartitionMachine:
         position: int,
         first: int = 0,
         takes_future: Callable[[], bool] = lambda: False,
+        keeps_stamps: Callable[[], bool] = lambda: True,
     ) -> Decision:
         """Evaluate a write request's calls from index `first` on, as many as share one decision.
 
         The caller must propose a proposal immediately, at `position`. Raises CorruptItem for a damaged row.
-        `takes_future` says whether all replicas can hold another region's stamps from the future.
+        `takes_future` says whether all replicas can hold another region's stamps from the future, and `keeps_stamps`
+        whether they can commit a global table's transactions under the stamps of their prepares.
         """
-        match request.WhichOneof("operation"):
-            case "finish":
-                return finish(self.items, [request.finish], wall_ms, position)
-            case "commits":
-                return finish(self.items, request.commits.commits[first:], wall_ms, position)
+        match kind := request.WhichOneof("operation"):
+            case "finish" | "commits":
+                finishes = [request.finish] if kind == "finish" else request.commits.commits[first:]
+                is_dated = is_global(self.schema) and keeps_stamps()
+                return finish(self.items, finishes, wall_ms, position, keeps_stamps=is_dated)
             case "index_write":
                 return self._index_rows.decide(request.index_write, position)
             case "regional_write":
@@ -162,6 +165,8 @@ class PartitionMachine:
         time = expires_at(old.body, attribute, needle_of(attribute))
         if time is None or not is_expired(time, wall_ms // 1000):
             return None
+        if is_global(self.schema):
+            return self._regional.expire(key, old, wall_ms, position)
         deleted = Changed(None, 0, b"")
         growth, stamp = self.items.charge_promised(key, old, deleted), self.items.clock.next_stamp(wall_ms)
         stored = self.items.put_in_flight(key, deleted, growth, stamp, position, codec.WRITTEN_BY_SERVICE)

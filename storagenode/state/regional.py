@@ -9,7 +9,8 @@ acknowledgement. A change at or below its last accepted position is therefore a 
 
 Rows without a position come from a comparison of two regions. They are refused if they arrive late, because the
 tombstones that supersede them may have been deleted by then. A tombstone also wins against the item with its very
-version: that is how a comparison removes an item whose real tombstone no longer exists.
+version. That is how an expiry removes the version that has expired, and a comparison an item whose real tombstone no
+longer exists.
 
 Rows from a journal, the log that orders a strongly consistent table's writes, are in their final order already. So each
 is written, under this partition's own clock.
@@ -36,13 +37,15 @@ from trizone.storagenode.state.items import Items
 from trizone.storagenode.state.received import load_horizon
 from trizone.storagenode.state.region_roll_call import RegionRollCall
 from trizone.storagenode.state.writes.decisions import Answer, Propose
-from trizone.storagenode.state.writes.evaluation import Changed
+from trizone.storagenode.state.writes.evaluation import Changed, OldItem
 from trizone.storagenode.storage.store import StoreRows, WriteBatch
 
 AHEAD: Final = "RegionalChangeAhead"
 """The failure type for a change that is too far ahead of this node's clock, while its sender may be too."""
 LATE_MS_MAX: Final = 60_000
 """The maximum age of rows from a comparison. Tombstones stay for longer than this after every region has them."""
+OVERWRITTEN_BYTES_MAX: Final = 512 << 10
+"""A reply reports items that must be saved until they reach this size."""
 
 _POSITION = struct.Struct("<Q")
 _TAKEN: Final = b"taken region "
@@ -53,7 +56,7 @@ _TAKEN: Final = b"taken region "
 class _Outcome:
     """The winning rows, the number of losing rows, and the source position of a row that a transaction blocks.
 
-    The two lists have the keys of a comparison's rows that were left out.
+    The lists of keys name a comparison's rows that were left out. `overwritten` has the items of those `held_back`.
     """
 
     rows: list[RegionalRow]
@@ -61,6 +64,16 @@ class _Outcome:
     blocked_at: int = 0
     below_floor: list[bytes] = field(default_factory=list)
     locked: list[bytes] = field(default_factory=list)
+    held_back: list[bytes] = field(default_factory=list)
+    overwritten: list[storage_pb2.RegionalRow] = field(default_factory=list)
+    overwritten_bytes: int = 0
+
+    def hold_back(self, key: bytes, old: OldItem, stamp: int) -> None:
+        """Leave out a row that would overwrite this item, and report the item if the reply has room for it."""
+        self.held_back.append(key)
+        if self.overwritten_bytes < OVERWRITTEN_BYTES_MAX:
+            self.overwritten.append(storage_pb2.RegionalRow(key=key, body=old.body, size=old.size, stamp=stamp))
+            self.overwritten_bytes += len(old.body)
 
 
 class Regional:
@@ -123,9 +136,7 @@ class Regional:
         if write.from_journal:
             outcome = _Outcome([self._accept_ordered(row, table, wall_ms, position) for row in rows])
         else:
-            floor = self._items.clock.floor
-            is_checked = write.checks_floor and write.delivered < floor
-            outcome = self._resolve(rows, table, wall_ms, position, floor if is_checked else 0)
+            outcome = self._resolve(write, rows, table, wall_ms, position)
         taken = write.position
         if outcome.blocked_at:
             taken = max(accepted, outcome.blocked_at - 1)
@@ -140,6 +151,21 @@ class Regional:
         entry = encode_regional(source, taken, clock, outcome.rows, attested_by(write, taken))
         return Propose(entry, self._reply(write, taken, outcome, position))
 
+    def expire(self, key: bytes, old: OldItem, wall_ms: int, position: int) -> Propose:
+        """Return the entry that removes an expired item with a tombstone of its very version.
+
+        So it loses to every later write of any region, even to one that has yet to arrive here.
+        """
+        assert old.stored is not None
+        header, deleted = codec.header_of(old.stored), Changed(None, 0, b"")
+        growth = self._items.charge_promised(key, old, deleted)
+        tombstone = self._items.put_in_flight(
+            key, deleted, growth, header.stamp, position, codec.WRITTEN_BY_SERVICE, header.origin
+        )
+        clock = self._items.clock.next_stamp(wall_ms)
+        entry = encode_regional(SourcePartition(0, 0), 0, clock, [RegionalRow(key, tombstone, old.size)])
+        return Propose(entry, storage_pb2.WriteReply(old_size=old.size))
+
     def _reply(
         self, write: storage_pb2.RegionalWrite, taken: int, outcome: _Outcome, position: int
     ) -> storage_pb2.WriteReply:
@@ -150,6 +176,8 @@ class Regional:
             won=len(outcome.rows),
             below_floor=outcome.below_floor,
             locked=outcome.locked,
+            held_back=outcome.held_back,
+            overwritten=outcome.overwritten,
         )
         if outcome.below_floor:
             reply.horizon = load_horizon(self._store)
@@ -158,11 +186,17 @@ class Regional:
         return reply
 
     def _resolve(
-        self, rows: list[storage_pb2.RegionalRow], table: Table, wall_ms: int, position: int, floor: int
+        self,
+        write: storage_pb2.RegionalWrite,
+        rows: list[storage_pb2.RegionalRow],
+        table: Table,
+        wall_ms: int,
+        position: int,
     ) -> _Outcome:
         """Put the winning rows in flight, in order, up to the first that a transaction blocks.
 
-        A blocked row from a comparison is only skipped. So is a missing item with a stamp up to `floor`.
+        A blocked row from a comparison is only skipped. So is a missing item that may have been deleted, and a row of
+        a restored region until the item that it overwrites has been saved.
         """
         outcome = _Outcome([])
         for row in rows:
@@ -174,15 +208,22 @@ class Regional:
                 continue
             version = Version(row.stamp, row.region)
             local = self.local_version(row.key, table)
-            if local is None and 0 < row.stamp <= floor and not row.deleted:
+            if local is None and _may_be_deleted(write, row, self._items.clock.floor):
                 outcome.below_floor.append(row.key)
                 continue
             removes = row.deleted and version == local and self._items.current(row.key)[0].stored is not None
             if local is not None and version <= local and not removes:
                 outcome.lost += version != local  # an equal version is a duplicate, not a conflict
                 continue
+            if row.region in write.restored and local is not None and not removes and row.saved != local.stamp:
+                old, _ = self._items.current(row.key)
+                if old.stored is not None and old.body != row.body:
+                    outcome.hold_back(row.key, old, local.stamp)
+                    continue
             outcome.rows.append(self._accept_row(row, table, position))
             self._observe(row.stamp, wall_ms)
+            if row.clock and not _is_ahead(row.clock, wall_ms):  # its tombstone must age from then on
+                self._items.clock.observe_stamp(row.clock)
         return outcome
 
     def _observe(self, stamp: int, wall_ms: int) -> None:
@@ -221,6 +262,18 @@ def _change(row: storage_pb2.RegionalRow) -> Changed:
     return Changed(None, 0, b"") if row.deleted else Changed(row.body, row.size, b"")
 
 
+def _may_be_deleted(write: storage_pb2.RegionalWrite, row: storage_pb2.RegionalRow, floor: int) -> bool:
+    """Return whether a row of an item that is missing here may have lost to a tombstone that no longer exists.
+
+    Among changes, only a commit can be that old, if its prepare came before a refill. That refill decides about it.
+    """
+    if row.deleted or not 0 < row.stamp <= floor:
+        return False
+    if write.position:
+        return bool(row.clock) and stamp_milliseconds(row.stamp) < write.refilled_ms
+    return write.checks_floor and write.delivered < floor
+
+
 def _is_ahead(stamp: int, wall_ms: int) -> bool:
     return stamp_milliseconds(stamp) > wall_ms + AHEAD_MS_MAX
 
@@ -234,8 +287,8 @@ def _request_error(write: storage_pb2.RegionalWrite, table: Table, wall_ms: int,
     for row in write.rows:
         if number_of(table, row.region) is None:
             return internal(f"Region {row.region} is not known here yet")
-        if not takes_future and _is_ahead(row.stamp, wall_ms):
-            ahead = (stamp_milliseconds(row.stamp) - wall_ms) / 1000
+        if not takes_future and _is_ahead(latest := max(row.stamp, row.clock), wall_ms):
+            ahead = (stamp_milliseconds(latest) - wall_ms) / 1000
             return ApiError(AHEAD, f"A change of region {row.region} is {ahead:.0f} s ahead of the clock here")
     return None
 

@@ -1,30 +1,25 @@
-"""Decides whether clients may build on the items of a global table, which are stale if the region was restored.
+"""Decides whether anyone may build on the items of a global table, which are stale if the region was restored.
 
 An update of a stale item would have the latest stamp, and so replace the newer item in every region. A partition's
 leader learns that its region *went back* from a failed roll call (`state/region_roll_call.py`), and then from the
-catalog. It also repeats its roll calls during the refill, and each one shows that the other region is still there.
-
-A new leader has heard no roll call yet. It counts the other region's silence from what the replicators tell it, and
-without them from its first request.
+catalog. It suspects so if its files are copies (`cluster/catalog/copied_files.py`), until a roll call has passed.
+No timer ends either wait. Without any evidence, it waits only while the region starts (`region_start.py`).
 """
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field
 from enum import Enum, auto
-from typing import Final
 from weakref import WeakKeyDictionary
 
+from trizone.cluster.catalog.copied_files import awaits_judgement, is_copied
+from trizone.cluster.catalog.recoveries import force_order
 from trizone.cluster.features import Feature
-from trizone.dynamo.link_states import awaits_comparison
+from trizone.dynamo.link_states import awaits_comparison, went_back
 from trizone.dynamo.regions import receiving_regions
 from trizone.dynamo.table import Table
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.upkeep.region_start import RegionStart
-
-WITHOUT_PEER_S: Final = 60.0
-"""After this long without the region that refills it, a table serves its stale items rather than none."""
 
 
 class ItemAccess(Enum):
@@ -36,63 +31,43 @@ class ItemAccess(Enum):
     REFUSE = auto()
 
 
-@dataclass(slots=True)
-class _Contacts:
-    """What one replica knows of other regions as the leader of `epoch`, by their origin numbers and in boottime."""
-
-    epoch: int
-    failed: set[int]
-    """The regions whose last roll call has failed, also in an earlier epoch."""
-    heard_at: dict[int, float] = field(default_factory=dict)
-    """The last roll call."""
-    silent_since: dict[int, float] = field(default_factory=dict)
-    """Stands in for `heard_at` until the first roll call."""
-
-
 class StaleItemGuard:
-    """Decides for a node's partitions of global tables."""
+    """Decides for a node's partitions."""
 
     def __init__(self, parts: NodeParts, start: RegionStart) -> None:
-        self._clock = parts.clock
+        self._node, self._copy = parts.identity.node, parts.copy
         self._topology = parts.topology
         self._start = start
-        self._contacts: WeakKeyDictionary[HostedReplica, _Contacts] = WeakKeyDictionary()
+        # The origin numbers of the regions whose last roll call has failed, also in an earlier epoch.
+        self._failed: WeakKeyDictionary[HostedReplica, set[int]] = WeakKeyDictionary()
 
-    def record_roll_call(self, hosted: HostedReplica, table: Table, number: int, *, went_back: bool) -> None:
+    def record_roll_call(self, hosted: HostedReplica, table: Table, number: int, *, has_failed: bool) -> None:
         """Record the result of a leader's roll call with the region that has this origin number."""
-        contacts = self._contacts_of(hosted)
-        contacts.heard_at[number] = self._clock.boottime()
-        contacts.failed &= {entry.number for entry in table.replicas} - {number}
-        if went_back:
-            contacts.failed.add(number)
-
-    def record_silence(self, hosted: HostedReplica, number: int, seconds: float) -> None:
-        """Record that a replicator has not heard from the region with this origin number for so long."""
-        silent_since, since = self._contacts_of(hosted).silent_since, self._clock.boottime() - seconds
-        silent_since[number] = min(since, silent_since.get(number, since))
+        others = {entry.number for entry in table.replicas} - {number}
+        self._failed[hosted] = self._failed.get(hosted, set()) & others | ({number} if has_failed else set())
 
     def admission(self, hosted: HostedReplica) -> ItemAccess:
         """Return whether the partition's leader may serve updates, conditions, transactions and consistent reads."""
         topology = self._topology()
         if (table := topology.table(hosted.table_id)) is None or topology.required_level < Feature.HEALING_LINKS:
             return ItemAccess.SERVE
-        contacts = self._contacts_of(hosted)
-        if not (self._start.is_under_way or contacts.failed or any(each.link.went_back for each in table.replicas)):
+        failed = self._failed.get(hosted, ())
+        is_copy = is_copied(topology.records, table.id) or awaits_judgement(topology, self._node, self._copy)
+        is_unsure = is_copy or self._start.is_under_way
+        if not (is_unsure or failed or went_back(table)):
             return ItemAccess.SERVE
         others = [entry for entry in receiving_regions(table) if entry.state != "CREATING"]
-        if refilling := [each for each in others if each.number in contacts.failed or awaits_comparison(table, each)]:
-            silence_s = min(self._silence_s(contacts, entry.number) for entry in refilling)
-            return ItemAccess.REFUSE if silence_s < WITHOUT_PEER_S else ItemAccess.SERVE
+        if any(entry.number in failed or awaits_comparison(table, entry) for entry in others):
+            return ItemAccess.REFUSE
         is_confirmed = not others or any(hosted.partition.roll_call.has_passed(entry.number) for entry in others)
-        return ItemAccess.WAIT if self._start.is_under_way and not is_confirmed else ItemAccess.SERVE
+        if is_confirmed or not is_unsure:
+            return ItemAccess.SERVE
+        return ItemAccess.WAIT if self._start.is_under_way else ItemAccess.REFUSE
 
-    def _contacts_of(self, hosted: HostedReplica) -> _Contacts:
-        contacts = self._contacts.get(hosted)
-        if contacts is None or contacts.epoch != hosted.replica.epoch:
-            contacts = self._contacts[hosted] = _Contacts(hosted.replica.epoch, contacts.failed if contacts else set())
-        return contacts
+    def may_expire(self, hosted: HostedReplica) -> bool:
+        """Return whether the partition's leader may delete expired items.
 
-    def _silence_s(self, contacts: _Contacts, number: int) -> float:
-        """Return for how long a region has been silent. If nothing is known of it, the count begins now."""
-        now = self._clock.boottime()
-        return now - contacts.heard_at.get(number, contacts.silent_since.setdefault(number, now))
+        Streams would report the expiry of a stale item, which another region may have renewed. So may the child of a
+        split that a forced survivor has missed.
+        """
+        return not force_order(self._topology(), hosted.partition_id) and self.admission(hosted) is ItemAccess.SERVE

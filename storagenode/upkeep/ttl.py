@@ -28,7 +28,6 @@ from trizone.storagenode.replicas.verified_copy import VerificationTurns
 from trizone.storagenode.state.expiry import row_keys
 from trizone.storagenode.storage.paging.probe import RowProbe
 from trizone.storagenode.upkeep.expiry_backfill import ExpiryBackfill
-from trizone.storagenode.upkeep.expiry_guard import ExpiryGuard
 
 BATCH_ROWS: Final = 100
 """Items deleted before the sweep yields to the event loop."""
@@ -43,7 +42,8 @@ CATCH_UP_POLLS: Final = 200
 class TimeToLive:
     """The background loop that sweeps a node's partitions for expired items every `interval` seconds.
 
-    `before_write` is called with a leader and the time in milliseconds, ahead of each batch of deletes.
+    `may_expire` says whether a leader's items are current enough. `before_write` is called with a leader and the time
+    in milliseconds, ahead of each batch of deletes.
     """
 
     def __init__(
@@ -51,11 +51,11 @@ class TimeToLive:
         clock: Clock,
         replicas: ReplicaDirectory,
         interval: float,
-        guard: ExpiryGuard,
+        may_expire: Callable[[HostedReplica], bool],
         before_write: Callable[[HostedReplica, int], None],
     ) -> None:
         self._before_write = before_write
-        self._guard = guard
+        self._may_expire = may_expire
         self._clock = clock
         self._watchlist = replicas.watchlist(lambda hosted: hosted.partition.expiry is not None)
         self._interval = interval
@@ -127,7 +127,7 @@ class TimeToLive:
             expiry = hosted.partition.expiry
             if expiry is None or not hosted.owns_keys:
                 return expiry is None
-            if not may_delete_by_age(self._clock) or not self._guard.allows(hosted):
+            if not may_delete_by_age(self._clock) or not self._may_expire(hosted):
                 return True
             rows = expiry.due(hosted.store, now, after, BATCH_ROWS)
             if not rows:

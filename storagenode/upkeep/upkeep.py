@@ -12,7 +12,6 @@ from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.snapshots.snapshots import Snapshots
 from trizone.storagenode.storage.checkpoints.schedule import Schedule
 from trizone.storagenode.upkeep.checkpointing import Checkpointing
-from trizone.storagenode.upkeep.expiry_guard import ExpiryGuard
 from trizone.storagenode.upkeep.halts import Halts
 from trizone.storagenode.upkeep.locking import Locking
 from trizone.storagenode.upkeep.region_start import RegionStart
@@ -45,10 +44,11 @@ class NodeUpkeep:
         self.repairs = Repairs(parts, snapshots.copier, snapshots.installer)
         self.scrub = Scrub(parts, self.repairs, disk)
         self.settling = TransactionResolver(parts, calls)
-        guard = ExpiryGuard(parts.clock, parts.topology, parts.settings.region_retention)
-        self.expiry = TimeToLive(parts.clock, parts.replicas, parts.settings.ttl_sweep_interval, guard, before_write)
         self.region_start = RegionStart(parts)
         self.stale_items = StaleItemGuard(parts, self.region_start)
+        self.expiry = TimeToLive(
+            parts.clock, parts.replicas, parts.settings.ttl_sweep_interval, self.stale_items.may_expire, before_write
+        )
         self.halts = Halts(parts, snapshots)
         self.locking = Locking(parts, snapshots.installer, self.halts)  # of replicas that lack their encryption keys
         self.rewinding = Rewinding(parts)  # of partitions' clocks that are in the future

@@ -23,6 +23,7 @@ LARGE_CLASSES = {
     "trizone/replication/replica.py:Replica": "the core's interface: its events, and read-only views of its state",
     "trizone/replication/state.py:State": "the data that the core's parts share, with the values derived from it",
     "trizone/testing/redirect/regional_faults.py:RegionalFaults": "it inherits the public interface of Faults",
+    "trizone/toolkit/client/cluster_client.py:ClusterClient": "one method for each call that commands make",
 }
 """The classes that may have more, and why."""
 

@@ -1,4 +1,4 @@
-"""Runs `trizone regions trust` and `trizone regions rejoin`, which let a global table's links be refilled."""
+"""Runs the commands of `trizone regions` that decide about global tables: `trust`, `rejoin` and `accept-loss`."""
 
 from __future__ import annotations
 
@@ -22,6 +22,19 @@ def rejoin(client: ClusterClient, table: str) -> None:
     if not _repair(client, table, ()):
         print(f"All regions that have table {table} are replicas already, so nothing was changed.")
         print("A held link needs trizone regions trust instead.")
+
+
+def accept_loss(client: ClusterClient, region: str) -> None:
+    """Let a restored region serve all its global tables as they are. Raises CommandError, ClientError."""
+    reply = client.accept_loss(region)
+    for table in reply.tables:
+        print(printable(f"Table {table} serves all requests again."))
+    if reply.error:
+        raise CommandError(printable(f"{reply.error.rstrip('.')}. Repeat the command."), code=1)
+    if reply.tables:
+        print(f"Updates in {region} replace newer versions in the other regions once those answer.")
+    else:
+        print(f"No table of {region} waits for another region, so nothing was changed.")
 
 
 def _repair(client: ClusterClient, table: str, trusted: Sequence[str]) -> bool:

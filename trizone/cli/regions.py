@@ -15,6 +15,7 @@ from typing import Any
 
 from google.protobuf.json_format import MessageToDict
 
+from trizone.dynamo.link_states import ACCEPT_COMMAND
 from trizone.toolkit.client import client_for
 from trizone.toolkit.client.target import add_target, parse_endpoint
 from trizone.toolkit.terminal.arguments import Parser
@@ -49,6 +50,11 @@ def define_regions(regions: Parser) -> None:
     )
     rejoin = regions.add_subcommand("rejoin", "join the regions of a dissolved global table again", _rejoin)
     rejoin.add_argument("table", help="the global table's name")
+    accept = regions.add_subcommand(
+        "accept-loss", "let a restored region update items that may be old, without waiting for the others", _accept
+    )
+    accept.add_argument("restored", metavar="region", help="the region that was restored or copied")
+    add_target(accept, config="a replicator's settings")
     add_target(trust, config="a replicator's settings")
     add_target(rejoin, config="a replicator's settings")
     add_target(detach, config="a replicator's settings")
@@ -70,6 +76,12 @@ def _trust(arguments: argparse.Namespace) -> None:
     from trizone.cli.region_repairs import trust
 
     trust(client_for(arguments), arguments.table, ",".join(arguments.trusted).split(","))
+
+
+def _accept(arguments: argparse.Namespace) -> None:
+    from trizone.cli.region_repairs import accept_loss
+
+    accept_loss(client_for(arguments), arguments.restored)
 
 
 def _rejoin(arguments: argparse.Namespace) -> None:
@@ -145,13 +157,14 @@ def show_status(found: dict[str, Any], *, as_json: bool, details: bool = False) 
 
 
 def _explanations(tables: dict[str, list[tuple[str, Any]]]) -> list[str]:
-    """Return what each link in trouble needs, once for both its directions."""
+    """Return what each link in trouble needs, once for both its directions. A region that refuses says more."""
     found: dict[tuple[str, ...], str] = {}
     for name in sorted(tables):
         for source, link in tables[name]:
-            if link.explanation:
-                found.setdefault((name, link.link, *sorted((source, link.region))), link.explanation)
-    return list(found.values())
+            key = (name, link.link, *sorted((source, link.region)))
+            if link.explanation and (key not in found or ACCEPT_COMMAND in link.explanation):
+                found[key] = link.explanation
+    return list(dict.fromkeys(found.values()))
 
 
 def _journal_row(region: str, journal: Any) -> tuple[object, ...]:

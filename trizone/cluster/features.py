@@ -208,6 +208,10 @@ class Feature(IntEnum):
     """A disabled Kinesis destination keeps its stream, also in a deleted table, and auto-admin answers
     `Admin/DiscardStreams`. An older process would take that destination for an active one."""
 
+    RETURNING_REGIONS = 58
+    """A global table's COMMITS entries keep the stamps of their prepares, and the catalog records which nodes and
+    tables have copied files. Both concern one region alone, so they begin with the required level."""
+
 
 SUPPORTED_LEVEL = int(max(Feature))
 """The highest level that this version can read."""

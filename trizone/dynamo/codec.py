@@ -23,6 +23,9 @@ TOMBSTONE = 1
 WRITTEN_BY_SERVICE = 2
 """Flag: the write came from the service itself (time to live), not from a client."""
 
+COMMITTED_LATE = 4
+"""Flag: a transaction has written the item well after its prepare, so the position says nothing about its age."""
+
 _HEADER = Struct("<BBHIQQ")
 _CRC = Struct("<I")
 _CRC_AT = _HEADER.size

@@ -274,11 +274,12 @@ def unavailable(message: str, reason: Reason | None = None) -> ApiError:
     return ApiError("ServiceUnavailable", message, status=503, reason=reason)
 
 
-def being_refilled(table: str) -> ApiError:
+def being_refilled(table: str, region: str) -> ApiError:
     """`ServiceUnavailable` (503) for a request that would build on the stale items of a restored region."""
     return unavailable(
-        f"This region was restored from an older copy, and table {table} is being refilled. Until then it serves no "
-        "updates, conditional writes, transactions or consistent reads; try again, or use another region",
+        f"This region was restored from a copy, and table {table} is being refilled, or waits for another region to do "
+        "that. Until then it serves no updates, conditional writes, transactions or consistent reads; try again, or "
+        f"use another region. An operator can end the wait with: trizone regions accept-loss {region}",
         Reason.REFILLING,
     )
 

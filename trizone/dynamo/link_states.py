@@ -17,11 +17,14 @@ and the other side copies its result. A generation never returns to REFILLING.
 from __future__ import annotations
 
 from collections.abc import Iterable
+from typing import Final
 
 from msgspec.structs import replace
 
 from trizone.dynamo.regions import receiving_regions, replica_of
 from trizone.dynamo.table import LinkRecord, RegionReplica, Table
+
+ACCEPT_COMMAND: Final = "trizone regions accept-loss"
 
 
 def drives(table: Table, entry: RegionReplica) -> bool:
@@ -36,16 +39,25 @@ def is_paused(link: LinkRecord) -> bool:
 
 def went_back(table: Table) -> bool:
     """Return whether this region was restored from an older copy, and has yet to be refilled."""
-    return any(table.region in entry.link.went_back for entry in receiving_regions(table))
+    return any(table.region in entry.link.went_back for entry in table.replicas)
 
 
 def awaits_comparison(table: Table, entry: RegionReplica) -> bool:
     """Return whether this region went back, and no comparison with the entry's region has ended since.
 
     One that held the link has exchanged all items but the undecided ones. A later generation keeps their count.
+    An operator can also end the wait.
     """
     link = entry.link
-    return table.region in link.went_back and not (link.undecided or link.trusted)
+    return table.region in link.went_back and not (link.undecided or link.trusted or link.is_loss_accepted)
+
+
+def with_loss_accepted(table: Table) -> Table:
+    """Return the table after an operator has let this region serve without the comparisons that it awaits."""
+    for entry in receiving_regions(table):
+        if awaits_comparison(table, entry):
+            table = with_link(table, entry, replace(entry.link, is_loss_accepted=True))
+    return table
 
 
 def with_link(table: Table, entry: RegionReplica, link: LinkRecord) -> Table:
@@ -83,7 +95,8 @@ def reopened(link: LinkRecord, now_ms: int) -> LinkRecord:
 
 def after_rollback(link: LinkRecord, region: str, now_ms: int) -> LinkRecord:
     """Begin a generation because `region` went back. An operator's earlier decision did not foresee that."""
-    return reopened(replace(link, went_back=_union(link.went_back, [region]), trusted=(), undecided=()), now_ms)
+    undone = replace(link, trusted=(), undecided=(), is_loss_accepted=False)
+    return reopened(replace(undone, went_back=_union(link.went_back, [region])), now_ms)
 
 
 def trusting(link: LinkRecord, regions: Iterable[str], now_ms: int) -> LinkRecord:
@@ -101,8 +114,15 @@ def with_result(table: Table, entry: RegionReplica, undecided: tuple[tuple[str, 
         return with_link(table, entry, replace(link, state="HELD", undecided=undecided))
     for other in receiving_regions(table):
         if other.region != entry.region:
-            table = with_link(table, other, replace(other.link, owed_comparisons=other.link.owed_comparisons + 1))
-    return with_link(table, entry, LinkRecord(generation=link.generation, owed_comparisons=link.owed_comparisons))
+            owing = replace(other.link, owed_comparisons=other.link.owed_comparisons + 1)
+            table = with_link(table, other, replace(owing, owed_for=_union(owing.owed_for, link.went_back)))
+    intact = LinkRecord(generation=link.generation, owed_comparisons=link.owed_comparisons, owed_for=link.owed_for)
+    return with_link(table, entry, intact)
+
+
+def restored_regions(table: Table) -> tuple[str, ...]:
+    """Return the regions that went back, and whose writes since then may still have to reach some region from here."""
+    return _union(*(entry.link.went_back + entry.link.owed_for for entry in receiving_regions(table)))
 
 
 def merged(local: Table, remote: Table, now_ms: int) -> Table:
@@ -165,6 +185,20 @@ def troubled_links(table: Table) -> list[RegionReplica]:
 
 def explanation(table: Table, entry: RegionReplica) -> str:
     """Say what state a link that is not intact is in, and what it needs."""
+    if awaits_comparison(table, entry):
+        return f"{_state_of(table, entry)} {refusal_advice(table.region, f'the refill from {entry.region} ends')}"
+    return _state_of(table, entry)
+
+
+def refusal_advice(region: str, awaited: str) -> str:
+    """Say what a restored region refuses until `awaited`, which is a clause, and how an operator ends that."""
+    return (
+        f"Until {awaited}, {region} refuses updates, conditions, transactions and consistent reads. "
+        f"To serve them from items that may be old, run: {ACCEPT_COMMAND} {region}"
+    )
+
+
+def _state_of(table: Table, entry: RegionReplica) -> str:
     link = entry.link
     name = f"The link of table {table.name} between {table.region} and {entry.region}"
     restored = f"{' and '.join(link.went_back)} went back to an older copy"

@@ -176,6 +176,10 @@ class LinkRecord(Base, frozen=True):
     """The other region's origin number when the link was last intact; 0 if it still has that number."""
     owed_comparisons: int = 0
     """How many other links were refilled since this one was compared."""
+    owed_for: tuple[str, ...] = ()
+    """The regions whose rollbacks have caused those refills."""
+    is_loss_accepted: bool = False
+    """Whether an operator lets this region, which went back, build on its stale items until the link is intact."""
 
 
 class RegionReplica(Base, frozen=True):

@@ -18,7 +18,7 @@ from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.requests.call import Call, PartitionSplitError, StalePlanError
 from trizone.cluster.wire import regions_pb2, storage_pb2
 from trizone.dynamo.errors import ApiError
-from trizone.dynamo.link_states import explanation, is_paused
+from trizone.dynamo.link_states import explanation, is_paused, restored_regions
 from trizone.dynamo.regions import NOT_READY
 from trizone.dynamo.table import RegionReplica, Table
 from trizone.replicator.missing_rows import MissingRow, judge
@@ -48,17 +48,23 @@ class ApplyCatalog(Protocol):
         ...
 
 
-class RegionApplier:
-    """Serves `Regions/Apply` and `Regions/Mend`. `save` keeps the items that a refill is about to remove."""
+class ItemSaver(Protocol):
+    """Keeps items in other tables. Both methods return once the rows are durable, and raise ApiError."""
 
-    def __init__(
-        self,
-        region: str,
-        catalog: ApplyCatalog,
-        requests: PartitionCaller,
-        save: Callable[[Table, RegionReplica, _Rows], Awaitable[None]],
-    ) -> None:
-        self._save = save
+    async def save(self, table: Table, entry: RegionReplica, rows: _Rows) -> None:
+        """Save items that the refill of the entry's link removes."""
+        ...
+
+    async def save_overwritten(self, table: Table, entry: RegionReplica, rows: _Rows) -> None:
+        """Save items that lose to the writes of a restored region."""
+        ...
+
+
+class RegionApplier:
+    """Serves `Regions/Apply` and `Regions/Mend`. `saver` keeps the items that a refill removes or overwrites."""
+
+    def __init__(self, region: str, catalog: ApplyCatalog, requests: PartitionCaller, saver: ItemSaver) -> None:
+        self._saver = saver
         self._region = region
         self._catalog = catalog
         self._requests = requests
@@ -127,6 +133,7 @@ class RegionApplier:
                 position=turn[-1].position,
                 rows=turn,
                 read_ms=request.read_ms,
+                refilled_ms=entry.link.generation,
                 number=number,
                 attestations=request.attestations if number else (),
             )
@@ -140,7 +147,7 @@ class RegionApplier:
         reply = regions_pb2.MendReply()
         rows: _Rows = request.rows
         if request.mode == _Mend.REMOVE:
-            await self._save(table, entry, rows)
+            await self._saver.save(table, entry, rows)
             rows = tombstones_for(rows)
         # An older release knows no mode, and compares whatever state the link is in.
         checks_floor = request.mode != _Mend.COPY or entry.link.state != "INTACT"
@@ -169,29 +176,42 @@ class RegionApplier:
     ) -> list[tuple[storage_pb2.RegionalRow, int]]:
         """Write those of a comparison's rows that win, and count them in `reply`.
 
-        Returns the rows below their partition's floor, each with its horizon.
+        Returns the rows below their partition's floor, each with its horizon. A partition holds back a restored
+        region's row until the item that it overwrites is saved, and then gets it again.
         """
-        number = checked_number(self._catalog.topology, entry)
-        writes = [
-            storage_pb2.RegionalWrite(
-                rows=group,
-                read_ms=request.read_ms,
-                delivered=request.delivered,
-                number=number,
-                checks_floor=checks_floor,
-            )
-            for group in by_partition(self._requests.topology, table, rows)
-        ]
-        if not writes:
-            return []
+        shared = storage_pb2.RegionalWrite(
+            read_ms=request.read_ms,
+            delivered=request.delivered,
+            number=checked_number(self._catalog.topology, entry),
+            checks_floor=checks_floor,
+            restored=sorted({*request.restored, *restored_regions(table)} - {self._region}),
+        )
         horizons: dict[bytes, int] = {}
-        for result in await self._requests.call_all([Call(table, write.rows[0].key, write) for write in writes]):
-            written = succeeded(result).write
-            reply.won += written.won
-            reply.lost += written.lost
-            reply.locked.extend(written.locked)
-            horizons |= dict.fromkeys(written.below_floor, written.horizon)
+        remaining = {row.key: row for row in rows}
+        while remaining:
+            results = await self._send(table, shared, remaining.values())
+            for written in results:
+                reply.won += written.won
+                reply.lost += written.lost
+                reply.locked.extend(written.locked)
+                horizons |= dict.fromkeys(written.below_floor, written.horizon)
+            remaining = {key: remaining[key] for written in results for key in written.held_back}
+            if overwritten := [item for written in results for item in written.overwritten]:
+                await self._saver.save_overwritten(table, entry, overwritten)
+            for item in overwritten:
+                remaining[item.key].saved = item.stamp
         return [(row, horizons[row.key]) for row in rows if row.key in horizons]
+
+    async def _send(
+        self, table: Table, shared: storage_pb2.RegionalWrite, rows: Iterable[storage_pb2.RegionalRow]
+    ) -> list[storage_pb2.WriteReply]:
+        """Send each partition its rows, with the other fields of `shared`. Raises ApiError."""
+        calls = []
+        for group in by_partition(self._requests.topology, table, rows):
+            write = storage_pb2.RegionalWrite(rows=group)
+            write.MergeFrom(shared)
+            calls.append(Call(table, group[0].key, write))
+        return [succeeded(result).write for result in await self._requests.call_all(calls)]
 
 
 def tombstones_for(rows: _Rows) -> _Rows:

@@ -155,6 +155,10 @@ class RegionAttester:
             await self.send(table, entry, (), in_return=True)
             await self.send(table, entry, await self._present(table, entry))
 
+    async def has_passed(self, table: Table, entry: RegionReplica) -> bool:
+        """Return whether the leaders of all the table's partitions have passed their roll calls with this region."""
+        return all(state.HasField("term") for state in await self._states(table, entry, ALL_KEYS, testifies=False))
+
     async def _present(self, table: Table, entry: RegionReplica) -> Attestations:
         states = await self._states(table, entry, ALL_KEYS, testifies=False)
         if not all(state.HasField("term") for state in states):

@@ -21,7 +21,7 @@ from typing import Any, Final, NamedTuple
 from trizone.cluster.runtime.tasks import start, stop, unwrap
 from trizone.cluster.wire import regions_pb2, storage_pb2
 from trizone.dynamo.errors import ApiError
-from trizone.dynamo.link_states import explanation, is_paused
+from trizone.dynamo.link_states import explanation, is_paused, restored_regions
 from trizone.dynamo.regions import replica_of
 from trizone.dynamo.table import Table
 from trizone.replicator.apply import RegionApplier, tombstones_for
@@ -80,6 +80,8 @@ class _Run:
     there: _Side
     mode: regions_pb2.MendRequest.Mode
     result: regions_pb2.Comparison
+    restored: tuple[str, ...]
+    """The regions whose rows may have been built on stale items."""
     delivered: int = 0
     diverged: int = 0
 
@@ -117,7 +119,8 @@ class Comparer:
             return result
         name = name_for(table, entry)
         mode = _Mend.JUDGE if purpose is Purpose.REFILL else _Mend.SKIP
-        run = _Run(_Side(reversed_name(name), is_here=True), _Side(name, is_here=False), mode, result)
+        here, there = _Side(reversed_name(name), is_here=True), _Side(name, is_here=False)
+        run = _Run(here, there, mode, result, restored_regions(table))
         try:
             if purpose is Purpose.SCRUB:
                 await self._scrub(table, run)
@@ -240,7 +243,7 @@ class Comparer:
         """Write rows in one region. Return how many won, and those that count as deleted there. Raises PeerError."""
         won, deleted, delays = 0, [], iter(RETRY_DELAYS_S)
         while rows:
-            request = _Mend(rows=rows, read_ms=read_ms, mode=mode, delivered=run.delivered)
+            request = _Mend(rows=rows, read_ms=read_ms, mode=mode, delivered=run.delivered, restored=run.restored)
             reply = await self._call(side, "Mend", request, regions_pb2.MendReply)
             won += reply.won
             if reply.undecided:

@@ -9,7 +9,8 @@ A table's `receiving_regions` are its other regions, except those that are leavi
 
 An idle partition would hold the horizon back. So requests carry a wall time, `settle_ms`, above which the partition
 must stamp all later writes. A partition whose wrong clock is set back breaks that promise. So a horizon covers only the
-tombstones that existed before it was computed, and only as far as the newest horizon confirms it.
+tombstones that existed before it was computed, and only as far as the newest horizon confirms it. An expiry's
+tombstone has an old stamp, so the horizon must also have passed the time of each delete (`settled_positions.py`).
 
 A link that is not intact, or whose region does not answer, keeps the horizon at 0. If the tombstones then outgrow their
 bound (`tombstone_bound.py`), only this region's own links count, without those that it has given up.
@@ -40,6 +41,7 @@ from trizone.dynamo.table import RegionReplica, Table
 from trizone.replicator.naming import NotInRegionError, checked_number, name_for, named_link
 from trizone.replicator.peers import PeerError, PeerRegions
 from trizone.replicator.rejoining import SEPARATED
+from trizone.replicator.settled_positions import LogPoint, SettledPositions
 from trizone.replicator.tombstone_bound import TombstoneBound
 
 ROUND_INTERVAL_MAX_S: Final = 30.0
@@ -56,15 +58,15 @@ _log = logging.getLogger(__name__)
 
 
 class _Settled(NamedTuple):
-    """This region's settled stamp for each other region, and the applied position of each partition."""
+    """This region's settled stamp for each other region, and how far each partition has applied its log."""
 
     stamps: dict[str, int]
-    positions: dict[int, int]
+    points: dict[int, LogPoint]
     has_tombstones: bool
 
 
 class _Recorded(NamedTuple):
-    """A horizon, with the boot time and the partitions' log positions before it was computed.
+    """A horizon, with the boot time before it was computed, and the log positions that it has passed.
 
     `positions` is by partition id. Tombstones written after them are not covered, whatever their stamps.
     """
@@ -121,6 +123,7 @@ class Horizon:
         self._has_compared_equal = has_compared_equal
         # By table id: the horizons that are still waiting out the retention, oldest first.
         self._horizons: dict[int, deque[_Recorded]] = {}
+        self._positions: dict[int, SettledPositions] = {}
 
     @property
     def interval_s(self) -> float:
@@ -144,7 +147,7 @@ class Horizon:
             return
         tables = list(filter(is_global, self._catalog.global_tables()))  # false for strongly consistent ones
         for table_id in self._horizons.keys() - {table.id for table in tables}:
-            del self._horizons[table_id]
+            del self._horizons[table_id], self._positions[table_id]
             self._bound.forget(table_id)
         for table in tables:
             try:
@@ -164,7 +167,8 @@ class Horizon:
             return
         horizon, covers_all = await self._bounded_horizon(table, settle_ms)
         horizons = self._horizons.setdefault(table.id, deque())
-        horizons.append(_Recorded(now, horizon, before.positions))
+        positions = self._positions.setdefault(table.id, SettledPositions()).advance(before.points, horizon)
+        horizons.append(_Recorded(now, horizon, positions))
         # Take the highest horizon that has waited out the retention. If there is none, the stamp 0 deletes nothing.
         due = _Recorded(now, 0, {})
         while horizons and now - horizons[0].at >= self._retention_s:
@@ -209,7 +213,7 @@ class Horizon:
     async def _settled_here(self, table: Table, settle_ms: int) -> _Settled:
         """Ask this region's partitions how far they have settled."""
         settled: dict[str, int] = {}
-        positions: dict[int, int] = {}
+        points: dict[int, LogPoint] = {}
         has_tombstones = False
         topology = self._catalog.topology
         # If no other region is left, the partitions must still be asked for their positions and tombstones.
@@ -218,12 +222,12 @@ class Horizon:
             for partition in topology.partitions_of(table.id):
                 read = storage_pb2.ReadRegion(number=replica.number if replica else 0, settle_ms=settle_ms)
                 state = (await self._requests.call(Call.to(partition, table, read))).region
-                positions[partition.id] = state.applied
+                points[partition.id] = LogPoint(state.applied, state.clock)
                 has_tombstones = has_tombstones or state.tombstones
                 if replica is not None:
                     stamp = state.settled if _vouches(topology, replica, state) else 0
                     settled[replica.region] = min(settled.get(replica.region, stamp), stamp)
-        return _Settled(settled, positions, has_tombstones)
+        return _Settled(settled, points, has_tombstones)
 
     async def _settled_there(self, table: Table, replica: RegionReplica, settle_ms: int) -> _Stamps:
         """Fetch another region's settled stamps."""
@@ -242,7 +246,7 @@ class Horizon:
         """Delete the tombstones up to `stamp` and `positions`; with `orphans`, also those of removed regions."""
         is_horizon = covers_all and self._catalog.topology.required_level >= Feature.HEALING_LINKS
         for partition in self._catalog.topology.partitions_of(table.id):
-            if partition.id not in positions:  # the child of a later split waits for a later horizon
+            if partition.id not in positions:  # it waits for a later horizon, as the child of a later split does
                 continue
             for _ in range(SLICES_MAX):
                 drop = storage_pb2.DropTombstones(

@@ -31,7 +31,7 @@ from trizone.cluster.requests.call import Call, StalePlanError
 from trizone.cluster.runtime.clock import Clock
 from trizone.cluster.wire import regions_pb2, storage_pb2
 from trizone.dynamo.errors import ApiError
-from trizone.dynamo.link_states import awaits_comparison, is_paused
+from trizone.dynamo.link_states import is_paused
 from trizone.dynamo.regions import NOT_READY, replica_of
 from trizone.dynamo.table import RegionReplica, Table
 from trizone.replicator.attesting import Attestations, RegionAttester, without_floors
@@ -55,8 +55,6 @@ BACKLOG_POLL_INTERVAL_S: Final = 1.0
 """How often the leader is polled for the backlog."""
 ROLL_CALL_INTERVAL_S: Final = 30.0
 """The roll call is repeated, because an attestation may reach the other region's disks only after the first."""
-REFILL_ROLL_CALL_INTERVAL_S: Final = 5.0
-"""The same while this region awaits its refill. Each one tells the leader that the other region still answers."""
 QUIET_RETRIES: Final = 20
 """How often a region that is not ready is asked again soon, before that counts as a failure."""
 CONFIRM_INTERVAL_S: Final = 0.25
@@ -141,7 +139,6 @@ class Link:
         self._confirm_at = 0.0
         self._term: int | None = None  # the leader's term, to which both positions belong
         self._roll_call_at = 0.0
-        self._heard_at = host.clock.boottime()  # the last roll call, or this link's start
         self._has_announced = False
         self._failures = self._quiet_retries = 0
         self._has_seen_seal = False
@@ -238,13 +235,9 @@ class Link:
         return reply.changes
 
     async def _poll_backlog(self, table: Table, partition: Partition) -> storage_pb2.RegionReply:
-        """Ask the leader how many changes the region lacks, for the status. After a gap, the last figures stay.
-
-        This also tells a new leader for how long the region has been silent.
-        """
-        now = self._backlog_polled_at = self._host.clock.boottime()
-        unheard_ms = int((now - self._heard_at) * 1000)
-        read = storage_pb2.ReadRegion(number=self.key.number, taken=self._delivered_position, unheard_ms=unheard_ms)
+        """Ask the leader how many changes the region lacks, for the status. After a gap, the last figures stay."""
+        self._backlog_polled_at = self._host.clock.boottime()
+        read = storage_pb2.ReadRegion(number=self.key.number, taken=self._delivered_position)
         state = (await self._host.requests.call(Call.to(partition, table, read))).region
         self.state.cut_off = state.cut_off
         if not state.cut_off:
@@ -258,9 +251,7 @@ class Link:
         self.state.is_unconfirmed |= self._term is None
         epoch = (await self._poll_backlog(table, partition)).epoch
         state = await self._host.attester.roll_call(table, entry, partition, epoch)
-        interval_s = REFILL_ROLL_CALL_INTERVAL_S if awaits_comparison(table, entry) else ROLL_CALL_INTERVAL_S
-        self._heard_at = self._host.clock.boottime()
-        self._roll_call_at = self._heard_at + interval_s
+        self._roll_call_at = self._host.clock.boottime() + ROLL_CALL_INTERVAL_S
         self.state.went_back = self.state.is_unconfirmed = state.went_back
         if state.term != self._term:
             self._term, self._delivered_position, self._confirmed_position = state.term, 0, 0

@@ -246,14 +246,13 @@ class RegionMembership:
             _log.info("region %s: %s", region, reply.error)
         if reply.known:
             self._catalog.region_levels[region] = reply.required_level
-            self._heard_from.add(region)
         remote_tables = self._cache.receive_reply(region, advertised, reply)
-        if remote_tables is None:
-            return None
         try:
-            await self._merge_tables(region, remote_tables)
+            await self._merge_tables(region, remote_tables or {})
         except ApiError as error:
             _log.info("what region %s told cannot be taken over: %s", region, error.message)
+        if reply.known:  # roll calls begin now, and after them expiry, under the settings that were just taken over
+            self._heard_from.add(region)
         return remote_tables
 
     def _advertised(self) -> AdvertisedTables:

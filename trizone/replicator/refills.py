@@ -191,9 +191,11 @@ class Refills:
         """Compare an intact link, so that the other region gets the rows that the refill of another link has moved."""
         await self._compare(table, entry, Purpose.PASS_ON)
         owed = entry.link.owed_comparisons
-        await self._set_link(
-            table, entry, lambda link: replace(link, owed_comparisons=0) if link.owed_comparisons == owed else link
-        )
+
+        def paid(link: LinkRecord) -> LinkRecord:
+            return replace(link, owed_comparisons=0, owed_for=()) if link.owed_comparisons == owed else link
+
+        await self._set_link(table, entry, paid)
 
     async def _compare(self, table: Table, entry: RegionReplica, purpose: Purpose) -> regions_pb2.Comparison:
         result = await self._comparer.compare(table, entry.region, purpose)

@@ -21,6 +21,7 @@ from typing import Any, Final, NamedTuple
 
 from google.protobuf.message import Message
 
+from trizone.cluster.catalog.copied_files import copy_explanation, is_copied
 from trizone.cluster.catalog.topology import Partition, Topology
 from trizone.cluster.features import Feature
 from trizone.cluster.identity.checked_transport import CheckedTransport
@@ -48,6 +49,7 @@ from trizone.replicator.callers import METHOD as VOUCH_METHOD
 from trizone.replicator.callers import Callers
 from trizone.replicator.catalog import RegionCatalog
 from trizone.replicator.compare import Comparer
+from trizone.replicator.copied_tables import CopiedTables
 from trizone.replicator.horizon import Horizon
 from trizone.replicator.link import LARGE_REQUESTS_MAX, Link, LinkKey, wanted_links
 from trizone.replicator.membership import RegionMembership
@@ -143,13 +145,14 @@ class Replicator:
             partial(asyncio.Semaphore, LARGE_REQUESTS_MAX)
         )
         removed = RemovedItems(self.catalog, self.requests, clock, random)
-        self._applier = RegionApplier(self.region, self.catalog, self.requests, removed.save)
+        self._applier = RegionApplier(self.region, self.catalog, self.requests, removed)
         self._ranges = RangeReader(self.region, self.requests)
         self._comparer = Comparer(self._ranges, self._applier, self.peers, asyncio.sleep, self.horizon.delivered)
         remote = self.membership.remote_tables
         self._refills = Refills(
             self.catalog, self.attester, self._comparer, clock, self._tasks, remote, self._link_states
         )
+        self.copied_tables = CopiedTables(settings.cluster_id, self.catalog, self.attester, remote)
         self.repairs = LinkRepairs(settings.cluster_id, self.catalog, self.peers, clock, remote, self.attester.heals)
 
     @property
@@ -176,6 +179,7 @@ class Replicator:
         self._tasks.restarting("region_probes", self._link_watch.run)
         self._tasks.repeating("region_membership", self._membership_round, lambda: self.settings.exchange_interval)
         self._tasks.repeating("region_refills", self._refill_round, lambda: self.settings.exchange_interval)
+        self._tasks.repeating("region_copies", self.copied_tables.round, lambda: self.settings.exchange_interval)
         self._tasks.repeating("region_journals", self.journals.wake, lambda: self.settings.exchange_interval)
         self._tasks.repeating("region_horizon", self.horizon.round, lambda: self.horizon.interval_s)
         self._tasks.repeating("region_scrub", self._scrub, self._scrub_check_interval)
@@ -327,6 +331,7 @@ class Replicator:
                 "Regions/RollCall": partial(_serve, regions_pb2.RollCallRequest, self._roll_call),
                 "Regions/Attest": partial(_serve, regions_pb2.AttestRequest, self.attester.serve_attest),
                 "Regions/Repair": partial(_serve, regions_pb2.RepairRequest, self.repairs.repair),
+                "Regions/AcceptLoss": partial(_serve, regions_pb2.AcceptLossRequest, self.copied_tables.accept_loss),
                 "Regions/Relink": partial(_serve, regions_pb2.RelinkRequest, self.repairs.relink),
                 "Regions/Horizon": partial(_serve, regions_pb2.HorizonRequest, self.horizon.serve),
                 "Regions/Status": partial(_serve, regions_pb2.StatusRequest, self._status),
@@ -399,6 +404,8 @@ class Replicator:
                     )
                     if replica in troubled_links(table):
                         link.link, link.explanation = replica.link, explanation(table, replica)
+                    if is_copied(self.catalog.topology.records, table.id) and replica in receiving_regions(table):
+                        link.is_copied, link.explanation = True, copy_explanation(self.region)
                     link.refill_error = self._refills.error_of(table, replica)
                     found.append(link)
         return found

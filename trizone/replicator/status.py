@@ -54,11 +54,17 @@ class TableLink:
     link: LinkRecord = field(default_factory=LinkRecord)
     explanation: str = ""
     refill_error: str = ""
+    is_copied: bool = False
 
     @property
     def pending(self) -> int:
         """The number of changes that the region may not have."""
         return sum(each.waiting for each in self.partitions)
+
+    @property
+    def condition(self) -> str:
+        """The link's state, or UNCONFIRMED while the table waits because its files are a copy."""
+        return "UNCONFIRMED" if self.is_copied else self.link.state
 
     def lag(self, now: float) -> float:
         """Return the age in seconds of the oldest pending change or unfilled gap, or 0 if there is none."""
@@ -69,7 +75,7 @@ class TableLink:
     def to_wire(self, now: float) -> regions_pb2.LinkStatus:
         """Sum up the partitions for `trizone regions status`, with the latest error of any."""
         latest = max(self.partitions, key=lambda each: each.last_error_at, default=LinkState())
-        link: str = self.link.state
+        link = self.condition
         explanation = self.explanation
         if link == "INTACT" and self.state == "ACTIVE" and any(each.is_unconfirmed for each in self.partitions):
             link = "UNCONFIRMED"
@@ -131,13 +137,13 @@ class ReplicatorMetrics(Collector):
         )
         troubled = GaugeMetricFamily(
             "trizone_region_link_state",
-            "1 while a link is broken, refilling, held or dissolved, and 0 while it is intact.",
+            "1 while a link is broken, refilling, held, dissolved or unconfirmed after a copy, and otherwise 0.",
             labels=(*LABELS, "state"),
         )
         now = self._replicator.now()
         for link in self._replicator.table_links():
             labels = (link.table, link.region)
-            troubled.add_metric((*labels, link.link.state.lower()), link.link.state != "INTACT")
+            troubled.add_metric((*labels, link.condition.lower()), link.condition != "INTACT")
             lag.add_metric(labels, link.lag(now))
             pending.add_metric(labels, link.pending)
             parked.add_metric(labels, any(each.parked for each in link.partitions))

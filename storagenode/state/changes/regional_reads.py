@@ -10,7 +10,7 @@ A *store key* is one byte for the kind of row, followed by the item's row key.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from contextlib import closing
 from hashlib import blake2b
 from itertools import islice
@@ -28,7 +28,9 @@ from trizone.storagenode.state.changes.slices import ChangeSlice
 from trizone.storagenode.state.clock_history import load_history
 from trizone.storagenode.state.commands.indexes import encode_touch
 from trizone.storagenode.state.commands.regions import Tombstone
+from trizone.storagenode.state.commands.transactions import Mark
 from trizone.storagenode.state.region_roll_call import RegionRollCall
+from trizone.storagenode.state.transactions.prepare_stamps import LATE_MS, last_late_commit
 from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.paging.lookups import RowRange
 from trizone.storagenode.storage.paging.probe import RowProbe
@@ -48,6 +50,7 @@ TOMBSTONE_ROWS: Final = 1_000
 TOMBSTONES_GONE: Final = 256
 """Maximum tombstones deleted by one entry."""
 _MODULUS: Final = 1 << 128
+_COMMIT_LAG: Final = codec.make_stamp(LATE_MS, 0)
 
 Row = storage_pb2.RegionalRow
 
@@ -68,7 +71,7 @@ def rows_for(store: StoreRows, table: Table, number: int, changes: ChangeSlice) 
         if size >= SLICE_BYTES and position != last:
             return Slice(found, last, True)
         if isinstance(change, Change):
-            rows = [_wire_row(table, change.key, change.after, position)] if _is_own(change.after) else []
+            rows = [_changed_row(table, change, position)] if _is_own(change.after) else []
         else:
             rows = list(_touched(store, table, number, change, position))
         found += rows
@@ -78,8 +81,16 @@ def rows_for(store: StoreRows, table: Table, number: int, changes: ChangeSlice) 
 
 
 def _is_own(stored: bytes) -> bool:
-    """Return whether this region made the write, rather than received it from another."""
-    return codec.header_of(stored).origin == OWN
+    """Return whether this region made the write, rather than received it. An expiry has the origin of its item."""
+    header = codec.header_of(stored)
+    return header.origin == OWN or bool(header.flags & codec.WRITTEN_BY_SERVICE)
+
+
+def _changed_row(table: Table, change: Change, position: int) -> Row:
+    row = _wire_row(table, change.key, change.after, position)
+    if change.taken > row.stamp:
+        row.clock = change.taken
+    return row
 
 
 def _touched(store: StoreRows, table: Table, number: int, touch: Touch, position: int) -> Iterator[Row]:
@@ -128,23 +139,27 @@ def is_filled(readers: ChangeReaders, number: int, taken: int) -> bool:
     return fill is not None and fill.done and taken >= fill.position
 
 
-def state_of(store: StoreRows, readers: ChangeReaders, number: int, taken: int = 0) -> storage_pb2.RegionReply:
+def state_of(
+    store: StoreRows, readers: ChangeReaders, marks: Iterable[Mark], number: int, taken: int = 0
+) -> storage_pb2.RegionReply:
     """Return the progress of a region that has acknowledged the log position `taken`. Raises CorruptItem.
 
     The reply's `waiting` counts the changes that the region may lack. `settled` is the stamp up to which it has
-    everything that was or will be written here, or 0 if this partition cannot tell.
+    everything that was or will be written here, or 0 if this partition cannot tell. A transaction counts from its
+    prepare on. An expiry counts from when it is made, because its tombstone overrules only the item that it removes.
     """
     applied, cursor = store.applied(), max(taken, readers.positions.get(region_reader(number), 0))
     reply = storage_pb2.RegionReply(
         cursor=cursor,
         applied=applied.position,
+        clock=applied.stamp,
         filled=is_filled(readers, number, cursor),
         cut_off=number in readers.cut_off,
         tombstones=_has_tombstones(store),
     )
     if region_reader(number) not in readers.positions:
         return reply
-    settled = applied.stamp
+    settled = min((applied.stamp, *(mark.stamp - 1 for mark in marks)))
     highest = 0
     with closing(store.rows(layout.change_key(cursor + 1), layout.prefix_end(layout.CHANGE))) as rows:
         for _, value in islice(rows, LOOK_ROWS):
@@ -153,15 +168,16 @@ def state_of(store: StoreRows, readers: ChangeReaders, number: int, taken: int =
                 reply.waiting += change.index_table == region_fill(number)
                 continue
             header = codec.header_of(change.after)
-            if header.origin == OWN:
-                if not reply.waiting_since_ms:  # the oldest waiting write
-                    reply.waiting_since_ms = stamp_milliseconds(change.clock)
-                    settled = change.clock - 1
+            dated = change.clock if header.flags & codec.WRITTEN_BY_SERVICE else min(header.stamp, change.clock)
+            if _is_own(change.after):
+                reply.waiting_since_ms = reply.waiting_since_ms or stamp_milliseconds(change.clock)
                 reply.waiting += 1
-            highest = max(highest, min(header.stamp, change.clock))
+                settled = min(settled, dated - 1)
+            highest = max(highest, dated)
         if next(rows, None) is not None:  # too many to scan: estimate the count, and vouch only for stamps seen
             reply.waiting = max(reply.waiting, applied.position - cursor)
-            settled = min(settled, highest)
+            # A commit among the others may have an earlier stamp, but only a late one by much.
+            settled = 0 if last_late_commit(store) > cursor else max(0, min(settled, highest) - _COMMIT_LAG)
     # A rewind is a log entry that has set the partition's clock back.
     for rewind in load_history(store).rewinds if reply.waiting else ():
         if rewind.position > cursor:  # the first change that waits no longer has the lowest stamp
@@ -264,8 +280,11 @@ def range_of(
                 reply.after = reply.rows[-1].key
                 break
             row = _wire_row(table, key[1:], stored, 0)
-            if roll_call is not None and request.number and _is_own(stored):
-                row.receipt = roll_call.receipt(request.number, row.key, codec.header_of(stored).position)
+            header = codec.header_of(stored)
+            # A restored region repeats a commit at a new position, although the first one may have been received.
+            has_receipt = header.origin == OWN and not header.flags & codec.COMMITTED_LATE
+            if roll_call is not None and request.number and has_receipt:
+                row.receipt = roll_call.receipt(request.number, row.key, header.position)
             reply.rows.append(row)
             size += len(stored)
     return reply

@@ -41,11 +41,13 @@ class PreparesCommand(msgspec.Struct, array_like=True):
         )
 
 
-class CommitsCommand(msgspec.Struct, array_like=True):
+class CommitsCommand(msgspec.Struct, array_like=True, omit_defaults=True):
     """Applies and removes marks. `attempts` names the attempt that holds each row key."""
 
     stamp: int
     attempts: dict[bytes, bytes]
+    keeps_stamps: bool = False
+    """Whether the items get the stamps of their marks (`transactions/prepare_stamps.py`), and not `stamp`."""
 
 
 _encode = msgspec.msgpack.Encoder().encode

@@ -49,7 +49,7 @@ def tombstones_go_one_way():
         name = self.names[0]
         leader = self.regions[name]
         return min(
-            regional_reads.state_of(leader.store, leader.partition.readers, replica.number).settled
+            regional_reads.state_of(leader.store, leader.partition.readers, (), replica.number).settled
             for replica in receiving_regions(self.tables[name])
         )
 

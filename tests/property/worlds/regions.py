@@ -196,7 +196,7 @@ class RegionWorld:
     def horizon(self) -> int:
         """The least stamp up to which every region has what was or will be written in every other one."""
         return min(
-            reads.state_of(self.regions[name].store, self.regions[name].partition.readers, replica.number).settled
+            reads.state_of(self.regions[name].store, self.regions[name].partition.readers, (), replica.number).settled
             for name in self.names
             for replica in receiving_regions(self.tables[name])
         )

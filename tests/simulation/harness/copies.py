@@ -23,11 +23,14 @@ def disks_of(cluster):
     return _copied((nodes, [admin._state for admin in cluster.auto_admins]))
 
 
-def put_disks(cluster, disks):
+def put_disks(cluster, disks, *, as_files=False):
+    """Restore the snapshots of whole volumes, or copy their files back."""
     nodes, states = _copied(disks)
     for node, (disk, stores) in zip(cluster.nodes, nodes, strict=True):
         node.disk, node.memory_stores = disk, stores
         disk.kill()
+        if as_files:
+            disk.become_copy()
     for admin, state in zip(cluster.auto_admins, states, strict=True):
         admin._state = state
 

@@ -86,7 +86,7 @@ class RegionsNetwork(SimulatedNetwork):
                 self.echoes += [
                     f"{source} sends {target} a change of {row.region} on: {row.key.hex()} at stamp {row.stamp}"
                     for row in request.rows
-                    if row.region != request.table.region
+                    if row.region != request.table.region and not (row.deleted and row.clock)  # not an expiry
                 ]
 
 

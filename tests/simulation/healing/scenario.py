@@ -242,7 +242,7 @@ class _Run:
 
     async def restore(self, region, copy):
         await self.stop(region)
-        await self.table.restore(region, copy[0])
+        await self.table.restore(region, copy[0], as_files=self.random.random() < 0.5)
         self.model.known[region] = dict(copy[1])
 
     # --- checks ---

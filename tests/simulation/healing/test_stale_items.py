@@ -1,31 +1,40 @@
 """A region that went back builds nothing on its stale items, and a region that is alone still serves."""
 
 import asyncio
-from contextlib import contextmanager
 from unittest.mock import patch
 
 import pytest
 
 from tests.simulation.harness.linked_regions import EAST, SOUTH, TABLE, WEST
+from tests.simulation.healing.credits import (
+    IN_TABLE,
+    KEY,
+    STRONG,
+    adding,
+    comparisons_held,
+    credit,
+    go_back,
+    is_refusal,
+    leader_in_west,
+    once,
+    refuses,
+    seconds_of_update,
+)
 from tests.simulation.healing.world import HEALS_S, becomes, story
+from tests.support.mutants.patches import edited, replaced
+from tests.support.mutants.registry import Mutants
+from tests.support.mutants.suites import MutantTests
 from tests.support.waiting import until
+from trizone.dynamo import link_states
 from trizone.replicator.compare import Comparer
+from trizone.storagenode.state import items
+from trizone.storagenode.upkeep.stale_items import StaleItemGuard
 
-KEY = {"id": {"S": "ada"}}
 NEW = {"id": {"S": "new"}}
-IN_TABLE = {"TableName": TABLE}
 IF_NEW = {"ConditionExpression": "attribute_not_exists(id)"}
 SELECT = f"SELECT * FROM {TABLE} WHERE id = 'ada'"
 QUERY = {"KeyConditionExpression": "id = :id", "ExpressionAttributeValues": {":id": KEY["id"]}}
-STRONG = {"ConsistentRead": True}
 PUTS = [{"Put": {**IN_TABLE, "Item": {"id": {"S": name}}}} for name in "stuvwxyz"]
-
-
-def adding(amount):
-    values = {":amount": {"N": str(amount)}}
-    return {"Key": KEY, "UpdateExpression": "ADD credit :amount", "ExpressionAttributeValues": values}
-
-
 REFUSED = [
     ("UpdateItem", adding(1)),
     ("PutItem", {"Item": NEW, **IF_NEW}),
@@ -57,65 +66,6 @@ SERVED = [
     ("UpdateItem", adding(1) | {"TableName": "local"}),
     ("GetItem", {"TableName": "local", "Key": KEY, **STRONG}),
 ]
-
-
-async def once(table, operation, body):
-    return await table.regions.clients[WEST].call_once(operation, IN_TABLE | body)
-
-
-def is_refusal(reply):
-    return reply.error == "ServiceUnavailable" and "is being refilled" in reply.body["message"]
-
-
-async def refuses(table):
-    """Return whether the restored region refuses a consistent read. It may not fail in any other way."""
-    reply = await once(table, "GetItem", {"Key": KEY, **STRONG})
-    assert not reply.error or is_refusal(reply), reply
-    return bool(reply.error)
-
-
-async def seconds_of_update(table):
-    began = asyncio.get_running_loop().time()
-    assert not (await once(table, "UpdateItem", adding(1))).error
-    return asyncio.get_running_loop().time() - began
-
-
-async def credit(table, region):
-    return int((await table.call(region, "GetItem", Key=KEY, **STRONG))["Item"]["credit"]["N"])
-
-
-async def go_back(table):
-    """Leave the west stopped, with a copy in which the credit is 10 instead of 1,010."""
-    await table.call(EAST, "UpdateItem", **adding(10))
-    await table.put(EAST, "1", "2")
-    await table.converges_to("ada", "1", "2")
-    await table.stop(WEST)
-    copy = table.copy(WEST)
-    await table.mend()
-    await table.call(EAST, "UpdateItem", **adding(1000))
-    await table.put(WEST, "3")
-    await table.converges_to("ada", "1", "2", "3")
-    await table.restore(WEST, copy)
-
-
-@contextmanager
-def comparisons_held(only_with=None):
-    """Keep refills from ending within the block."""
-    compare, released = Comparer.compare, asyncio.Event()
-
-    async def held(comparer, table, region, *arguments):
-        if only_with in (None, table.region, region):
-            await released.wait()
-        return await compare(comparer, table, region, *arguments)
-
-    with patch.object(Comparer, "compare", held):
-        yield
-    released.set()
-
-
-def leader_in_west(table):
-    nodes = table.regions.clusters[WEST].nodes
-    return next((node for node in nodes if any(hosted.owns_keys for hosted in node.hosted_of(TABLE))), None)
 
 
 @story(tier=pytest.mark.extended)
@@ -177,65 +127,61 @@ async def test_a_long_refill_refuses_through_splits_elections_and_restarts(table
     assert await credit(table, WEST) == 1010
 
 
-@pytest.mark.parametrize("refilled_s", [2, 100])
-@pytest.mark.slow
-def test_a_refill_without_its_peer_refuses_for_a_minute(refilled_s):
-    @story()
-    async def lose_peer(table):
-        await go_back(table)
-        with comparisons_held():
-            await table.mend()
-            await becomes(table, WEST, EAST, "REFILLING")
-            await asyncio.sleep(refilled_s)
-            table.cut(WEST)
-            await asyncio.sleep(50)
-            assert await refuses(table)
-            await asyncio.sleep(11)
-            assert not await refuses(table)
-            await leader_in_west(table).crash()
-            await asyncio.sleep(25)  # a replicator's call to the lost region lasts 20 s
-            assert not await refuses(table)
-            await table.mend()
-            assert await until(lambda: refuses(table), HEALS_S, 0.5), "the peer is back, and the items are still stale"
-
-    lose_peer()
+async def lose_contact_during_the_refill(table):
+    await table.mend()
+    await becomes(table, WEST, EAST, "REFILLING")
+    table.cut(WEST)
 
 
-async def elect(table):
-    await leader_in_west(table).crash()
+@story()
+async def test_a_refill_without_its_peer_refuses_until_it_ends(table):
+    await go_back(table)
+    with comparisons_held():
+        await lose_contact_during_the_refill(table)
+        await asyncio.sleep(130)
+        assert await refuses(table), "it builds on a stale item"
+        await leader_in_west(table).crash()
+        assert await refuses(table)
+        await table.stop(WEST)
+        await table.regions.start()
+        await asyncio.sleep(10)
+        assert await refuses(table)
+    await table.mend()
+    await table.converges_to("ada", "1", "2", "3")
+    assert await credit(table, WEST) == 1010
 
 
-async def split(table):
-    await table.split(WEST)
+@story()
+async def test_an_operator_accepts_the_loss_of_one_restore(table):
+    await go_back(table)
+    with comparisons_held():
+        await lose_contact_during_the_refill(table)
+        (link,) = table.replicator(WEST).table_links()
+        assert link.explanation.endswith(f"run: trizone regions accept-loss {WEST}")
+        assert list((await table.accept_loss(WEST)).tables) == [TABLE]
+        await asyncio.sleep(1)
+        assert not await refuses(table)
+        copy = table.copy(WEST)
+        await table.mend()
+        await table.put(WEST, "lost")
+        assert await table.arrives(EAST, "lost", HEALS_S)
+        await table.restore(WEST, copy)
+        await table.mend()
+        await asyncio.sleep(10)
+        assert await refuses(table), "it builds on a stale item"
 
 
-async def restart(table):
-    await table.stop(WEST)
-    await table.regions.start()
-
-
-@pytest.mark.parametrize("change", [elect, split, restart])
-@pytest.mark.slow
-def test_a_new_leader_does_not_cut_the_minute_short(change):
-    @story()
-    async def lose_peer(table):
-        await go_back(table)
-        with comparisons_held():
-            await table.mend()
-            await asyncio.sleep(70)
-            table.cut(WEST)
-            await change(table)
-            for _ in range(9):
-                await asyncio.sleep(5)
-                assert is_refusal(await once(table, "UpdateItem", adding(1)))
-            await asyncio.sleep(25)
-            assert not await refuses(table)
-
-    lose_peer()
+@story()
+async def test_the_delete_of_an_item_that_the_copy_lacks_is_not_lost(table):
+    await go_back(table)
+    with comparisons_held():
+        await table.mend()
+        await table.delete(WEST, "3")
+    await table.converges_to("ada", "1", "2")
 
 
 @story(EAST, WEST, SOUTH)
-async def test_the_refusals_last_until_each_region_that_answers_has_compared(table):
+async def test_the_refusals_last_until_each_region_that_has_noticed_has_compared(table):
     await go_back(table)
     with comparisons_held(only_with=SOUTH):
         await table.mend()
@@ -294,3 +240,28 @@ async def test_the_restart_of_one_node_delays_no_update(table):
         for _ in range(20):
             assert await seconds_of_update(table) < 1
             await asyncio.sleep(0.1)
+
+
+MUTANTS = Mutants(lambda seed, test: test(seed=seed), seeds=range(1, 3))
+MUTANTS.add(
+    "serve once the other region is silent",
+    test_a_refill_without_its_peer_refuses_until_it_ends,
+    "it builds on a stale item",
+    edited(StaleItemGuard, "admission", "or awaits_comparison(table, entry)", ""),
+)
+MUTANTS.add(
+    "let an accepted loss cover the next restore",
+    test_an_operator_accepts_the_loss_of_one_restore,
+    "it builds on a stale item",
+    edited(link_states, "after_rollback", ", is_loss_accepted=False", ""),
+)
+MUTANTS.add(
+    "delete nothing where the copy lacks the item",
+    test_the_delete_of_an_item_that_the_copy_lacks_is_not_lost,
+    "deleted items are back",
+    replaced(items, "_deletes_nothing", lambda *_: False),
+)
+
+
+class TestMutants(MutantTests):
+    mutants = MUTANTS

@@ -29,7 +29,6 @@ from trizone.replicator.status import ReplicatorMetrics
 from trizone.replicator.tombstone_bound import TombstoneBound
 from trizone.storagenode.state.applying import WriteBatchBuilder
 from trizone.storagenode.state.region_roll_call import RegionRollCall
-from trizone.storagenode.upkeep.expiry_guard import ExpiryGuard
 
 THREE = (EAST, WEST, SOUTH)
 SMALL_BOUND = {"tombstone_bytes_max": 1}
@@ -424,12 +423,6 @@ MUTANTS.add(
     test_a_lost_write_that_one_region_has_reaches_the_third,
     APART,
     edited(link_states, "with_result", "other.link.owed_comparisons + 1", "0"),
-)
-MUTANTS.add(
-    "expire before the roll call",
-    test_a_restored_region_does_not_expire_what_was_renewed,
-    LOST,
-    replaced(ExpiryGuard, "allows", lambda *_: True),
 )
 MUTANTS.add(
     "prove a receipt by the clock",

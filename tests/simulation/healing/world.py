@@ -65,13 +65,26 @@ class HealingTable:
             await self.call(region, "DeleteItem", Key={"id": {"S": id_}})
 
     async def ids(self, region, table=TABLE):
-        found = await self.call(region, "Scan", TableName=table, ConsistentRead=True)
-        return {item["id"]["S"] for item in found["Items"]}
+        return {item["id"]["S"] for item in await self._all_items(region, table)}
+
+    def _saving_tables(self, region, *, overwritten):
+        names = [name for name in self.regions.topology(region).table_names() if name.startswith(f"{TABLE}.removed-")]
+        return [name for name in names if name.endswith("-overwritten") == overwritten]
 
     async def saved(self, region):
         """The ids of the items that refills have removed."""
-        tables = [name for name in self.regions.topology(region).table_names() if name.startswith(f"{TABLE}.removed-")]
-        return {id_ for name in tables for id_ in await self.ids(region, name)}
+        return {id_ for name in self._saving_tables(region, overwritten=False) for id_ in await self.ids(region, name)}
+
+    async def overwritten(self, region):
+        """The items that have lost to the writes of a restored region."""
+        names = self._saving_tables(region, overwritten=True)
+        return [item for name in names for item in await self._all_items(region, name)]
+
+    async def _all_items(self, region, name, **start):
+        page = await self.call(region, "Scan", TableName=name, ConsistentRead=True, **start)
+        if "LastEvaluatedKey" not in page:
+            return page["Items"]
+        return page["Items"] + await self._all_items(region, name, ExclusiveStartKey=page["LastEvaluatedKey"])
 
     async def arrives(self, region, id_, seconds=10.0):
         async def is_there():
@@ -87,6 +100,10 @@ class HealingTable:
     async def repair(self, region, *trusted):
         request = regions_pb2.RepairRequest(cluster_id=CLUSTER_ID, table=TABLE, trusted=trusted)
         return await self.replicator(region).repairs.repair(request)
+
+    async def accept_loss(self, region):
+        request = regions_pb2.AcceptLossRequest(cluster_id=CLUSTER_ID)
+        return await self.replicator(region).copied_tables.accept_loss(request)
 
     async def split(self, region, index=0):
         topology = self.regions.topology(region)
@@ -114,11 +131,12 @@ class HealingTable:
     def copy(self, region):
         return disks_of(self.regions.clusters[region])
 
-    async def restore(self, region, disks, *, keeps_catalog=False):
+    async def restore(self, region, disks, *, keeps_catalog=False, as_files=False):
         """Stop the region, and put a copy back."""
         await self.stop(region)
         nodes, catalogs = disks
-        put_disks(self.regions.clusters[region], (nodes, self.copy(region)[1] if keeps_catalog else catalogs))
+        disks = nodes, self.copy(region)[1] if keeps_catalog else catalogs
+        put_disks(self.regions.clusters[region], disks, as_files=as_files)
 
     async def mend(self):
         self.regions.network.mend()

@@ -142,7 +142,7 @@ def test_a_region_has_not_settled_a_change_that_waits_behind_a_future_one(east):
     rewind(east)
     east.put(item("b", 1))
     east.apply()
-    settled = regional_reads.state_of(east.store, east.partition.readers, number, filled).settled
+    settled = regional_reads.state_of(east.store, east.partition.readers, (), number, filled).settled
     assert 0 < settled < header_of(east.store.get(key("b", 1))).stamp
 
 

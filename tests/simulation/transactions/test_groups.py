@@ -34,8 +34,9 @@ def test_each_transaction_is_whole_and_runs_once(seed):
     assert entries["PreparesCommand"] > 0 < entries["CommitsCommand"]
 
 
-def _release_without_writes(items, held, stamp, position, *, commit, release=finishing.release):
-    release(items, held, stamp, position, commit=commit and len({mark.attempt for mark in held.values()}) == 1)
+def _release_without_writes(items, held, stamp, position, *, commit, keeps_stamps, release=finishing.release):
+    is_lone = len({mark.attempt for mark in held.values()}) == 1
+    release(items, held, stamp, position, commit=commit and is_lone, keeps_stamps=keeps_stamps)
 
 
 MUTANTS = Mutants(lambda seed, _: _violations(seed), seeds=range(1, 9))

@@ -14,7 +14,7 @@ from random import Random
 from typing import Final, TypeAlias
 
 from tests.support.simulated.loop_guard import note_disk_wait
-from trizone.cluster.runtime.disk import Volume
+from trizone.cluster.runtime.disk import FileOrigin, Volume
 
 SECTOR: Final = 512
 """What a power cut writes in whole or not at all."""
@@ -31,6 +31,7 @@ class _Inode:
     """Writes in order; a length change is a write of nothing at the new length."""
     truncated: bool = False
     is_damaged: bool = False
+    number: int = 0
 
 
 _Names: TypeAlias = dict[str, "_Inode | None"]
@@ -158,6 +159,7 @@ class SimulatedDisk:
         self.syncs = 0
         self.mounts = 1
         self._boots = 1
+        self._files_made = 0
         self._names: _Names = {}
         self._durable_names: _Names = {}
         self._unsynced_names: list[_Change] = []
@@ -174,7 +176,7 @@ class SimulatedDisk:
             self._require_parent(path)
             if not create:
                 raise FileNotFoundError(errno.ENOENT, "no such file", path)
-            inode = _Inode()
+            inode = _Inode(number=self._new_number())
             self._change({path: inode})
         return SimulatedFile(self, path, inode)
 
@@ -182,6 +184,12 @@ class SimulatedDisk:
         """Whether there is a file or folder of this name."""
         path = _normal(path)
         return path in self._names or path in ("", "/")
+
+    def origin(self, path: str) -> FileOrigin:
+        """The file's number, which no other file of this disk ever has."""
+        if (inode := self._names.get(_normal(path))) is None:
+            raise FileNotFoundError(errno.ENOENT, "no such file", path)
+        return FileOrigin(inode.number, 0)
 
     def list(self, path: str) -> list[str]:
         """Names in a folder, sorted."""
@@ -250,6 +258,15 @@ class SimulatedDisk:
         return str(self.mounts)
 
     # What a simulation does to it.
+
+    def become_copy(self) -> None:
+        """Every file is replaced by a copy of itself."""
+        for inode in filter(None, self._names.values()):
+            inode.number = self._new_number()
+
+    def _new_number(self) -> int:
+        self._files_made += 1
+        return self._files_made
 
     def kill(self) -> None:
         """The process dies: its files are closed, all that it wrote is still there."""

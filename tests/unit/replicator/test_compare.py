@@ -109,7 +109,7 @@ class OneOther:
 
     def __init__(self, to: Region) -> None:
         self.reader = RangeReader(to.name, to)
-        self.applier = RegionApplier(to.name, to, to, save=None)
+        self.applier = RegionApplier(to.name, to, to, saver=None)
         self.digests = 0
 
     async def call(self, _region: str, method: str, request: Any, _kind: type[Message], _seconds: float = 0) -> Message:

@@ -40,7 +40,7 @@ def test_the_status_of_regions_explains_a_link_once(capsys):
 
 def test_the_status_of_the_cluster_names_the_link(capsys):
     tables = [held(EAST, WEST), global_table(EAST, WEST)[EAST]]
-    status = Status(endpoint="", processes=(), partitions=(), auto_admins=(), region_links=links_in_trouble(tables))
+    status = Status(endpoint="", processes=(), partitions=(), auto_admins=(), region_links=links_in_trouble(tables, {}))
     show(status, as_json=False)
     assert f"between {EAST} and {WEST} is held" in capsys.readouterr().out
     show(status, as_json=True)

@@ -20,6 +20,14 @@ class Volume(NamedTuple):
     size: int
 
 
+class FileOrigin(NamedTuple):
+    """What a file keeps when it is renamed or its volume is moved, and what a copy of it lacks."""
+
+    inode: int
+    birth_ns: int
+    """0 if it is not known."""
+
+
 class File(Protocol):
     """An open file."""
 
@@ -69,6 +77,10 @@ class Disk(Protocol):
 
     def exists(self, path: str) -> bool:
         """Whether there is a file or folder of this name."""
+        ...
+
+    def origin(self, path: str) -> FileOrigin:
+        """The inode and birth time of a file. Raises OSError."""
         ...
 
     def list(self, path: str) -> list[str]:

@@ -8,10 +8,11 @@ import shutil
 import uuid
 from collections.abc import Callable
 
-from trizone.cluster.runtime.disk import Volume
+from trizone.cluster.runtime.disk import FileOrigin, Volume
 from trizone.cluster.system.files import (
     FINDER_FILE,
     allocate,
+    birth_ns,
     mount_id,
     replace_without_flush,
     sync_data,
@@ -104,6 +105,10 @@ class LocalDisk:
         except FileNotFoundError, NotADirectoryError:
             return False
         return True
+
+    def origin(self, path: str) -> FileOrigin:
+        """Return the inode and birth time of a file. Raises OSError."""
+        return FileOrigin(os.stat(path).st_ino, birth_ns(path))
 
     def list(self, path: str) -> list[str]:
         """Names in a folder, sorted."""

@@ -64,6 +64,7 @@ CALLERS: Mapping[str, frozenset[str]] = {
     "Replicator/": frozenset({ROUTER}),
     "Regions/Status": frozenset({OPERATOR}),
     "Regions/Compare": frozenset({OPERATOR}),
+    "Regions/AcceptLoss": frozenset({OPERATOR}),
     "Regions/Repair": frozenset({OPERATOR}),
     "Regions/": frozenset({REPLICATOR}),
 }

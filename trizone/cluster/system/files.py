@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import ctypes
 import errno
 import fcntl
 import os
@@ -22,6 +23,9 @@ _UNSUPPORTED = (errno.ENOTSUP, errno.EOPNOTSUPP, errno.EINVAL, errno.ENOTTY)
 # From linux/fs.h, for 64-bit x86, ARM and RISC-V.
 _FS_IOC_GETFLAGS, _FS_IOC_SETFLAGS, _FS_NOCOW_FL = 0x80086601, 0x40086602, 0x00800000
 _AT_FDCWD, _RENAME_EXCHANGE = -100, 2
+# From linux/stat.h.
+_STATX_BTIME, _STATX_BYTES = 0x800, 256
+_STATX_BIRTH = struct.Struct("I76xqI")  # the mask of known fields, and the seconds and nanoseconds of stx_btime
 # From sys/fcntl.h of macOS.
 _F_PREALLOCATE, _F_ALLOCATEALL, _F_PEOFPOSMODE = 42, 4, 3
 _FSTORE = struct.Struct("Iiqqq")  # flags, position mode, offset, length, bytes allocated
@@ -156,6 +160,18 @@ def large_pipe(size: int) -> tuple[int, int]:
     with suppress(OSError, AttributeError):
         fcntl.fcntl(writing, fcntl.F_SETPIPE_SZ, size)
     return reading, writing
+
+
+def birth_ns(path: str) -> int:
+    """Return when a file was created, or 0 if that is not known. No call of Linux can set this time.
+
+    macOS lacks statx, and its copies may keep the time anyway.
+    """
+    statx, status = c_function("statx"), ctypes.create_string_buffer(_STATX_BYTES)
+    if statx is None or statx(_AT_FDCWD, os.fsencode(path), 0, _STATX_BTIME, status):
+        return 0
+    known, seconds, nanoseconds = _STATX_BIRTH.unpack_from(status)
+    return seconds * 10**9 + nanoseconds if known & _STATX_BTIME else 0
 
 
 def mount_id(path: str) -> str | None:

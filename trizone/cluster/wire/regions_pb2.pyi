@@ -225,7 +225,7 @@ class RowsReply(_message.Message):
     def __init__(self, rows: _Optional[_Iterable[_Union[_storage_pb2.RegionalRow, _Mapping]]] = ..., after: _Optional[bytes] = ..., read_ms: _Optional[int] = ..., error: _Optional[str] = ...) -> None: ...
 
 class MendRequest(_message.Message):
-    __slots__ = ("table", "rows", "read_ms", "mode", "delivered")
+    __slots__ = ("table", "rows", "read_ms", "mode", "delivered", "restored")
     class Mode(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
         __slots__ = ()
         COPY: _ClassVar[MendRequest.Mode]
@@ -241,12 +241,14 @@ class MendRequest(_message.Message):
     READ_MS_FIELD_NUMBER: _ClassVar[int]
     MODE_FIELD_NUMBER: _ClassVar[int]
     DELIVERED_FIELD_NUMBER: _ClassVar[int]
+    RESTORED_FIELD_NUMBER: _ClassVar[int]
     table: TableName
     rows: _containers.RepeatedCompositeFieldContainer[_storage_pb2.RegionalRow]
     read_ms: int
     mode: MendRequest.Mode
     delivered: int
-    def __init__(self, table: _Optional[_Union[TableName, _Mapping]] = ..., rows: _Optional[_Iterable[_Union[_storage_pb2.RegionalRow, _Mapping]]] = ..., read_ms: _Optional[int] = ..., mode: _Optional[_Union[MendRequest.Mode, str]] = ..., delivered: _Optional[int] = ...) -> None: ...
+    restored: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, table: _Optional[_Union[TableName, _Mapping]] = ..., rows: _Optional[_Iterable[_Union[_storage_pb2.RegionalRow, _Mapping]]] = ..., read_ms: _Optional[int] = ..., mode: _Optional[_Union[MendRequest.Mode, str]] = ..., delivered: _Optional[int] = ..., restored: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class MendReply(_message.Message):
     __slots__ = ("won", "lost", "error", "deleted", "undecided", "locked")
@@ -452,6 +454,20 @@ class RepairReply(_message.Message):
     links: _containers.RepeatedScalarFieldContainer[str]
     errors: _containers.RepeatedScalarFieldContainer[str]
     def __init__(self, links: _Optional[_Iterable[str]] = ..., errors: _Optional[_Iterable[str]] = ...) -> None: ...
+
+class AcceptLossRequest(_message.Message):
+    __slots__ = ("cluster_id",)
+    CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
+    cluster_id: str
+    def __init__(self, cluster_id: _Optional[str] = ...) -> None: ...
+
+class AcceptLossReply(_message.Message):
+    __slots__ = ("tables", "error")
+    TABLES_FIELD_NUMBER: _ClassVar[int]
+    ERROR_FIELD_NUMBER: _ClassVar[int]
+    tables: _containers.RepeatedScalarFieldContainer[str]
+    error: str
+    def __init__(self, tables: _Optional[_Iterable[str]] = ..., error: _Optional[str] = ...) -> None: ...
 
 class JournalFrame(_message.Message):
     __slots__ = ("messages",)

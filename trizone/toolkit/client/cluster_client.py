@@ -264,6 +264,12 @@ class ClusterClient:
             raise needs_settings(self.target, "name a replicator's settings with --config")
         return asyncio.run(replicators.repair(self.target, table, trusted))
 
+    def accept_loss(self, region: str) -> regions_pb2.AcceptLossReply:
+        """Let a restored region's global tables serve without waiting for another region."""
+        if isinstance(self.target, Endpoint):
+            raise needs_settings(self.target, "name a replicator's settings with --config")
+        return asyncio.run(replicators.accept_loss(self.target, region))
+
     def _run_file(self) -> RunFile | None:
         """Return the list of processes that `trizone up` has written, or None unless the target is a data directory."""
         if not isinstance(self.target, Path):

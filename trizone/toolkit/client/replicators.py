@@ -12,6 +12,8 @@ from trizone.cluster.clients.survey import REGIONS_PATH, ReplicatorSurvey
 from trizone.cluster.net.transport import TransportError
 from trizone.cluster.settings import ReplicatorSettings
 from trizone.cluster.wire.regions_pb2 import (
+    AcceptLossReply,
+    AcceptLossRequest,
     CompareReply,
     CompareRequest,
     RepairReply,
@@ -87,6 +89,15 @@ async def repair(target: Path | SettingsFiles, table: str, trusted: Sequence[str
     first = next((each for each in known if each.region in having), known[0])
     request = RepairRequest(cluster_id=first.cluster_id, table=table, trusted=trusted)
     return RepairReply.FromString(await _call(first, "Regions/Repair", request, REPAIR_S))
+
+
+async def accept_loss(target: Path | SettingsFiles, region: str) -> AcceptLossReply:
+    """Have a region's replicator end the waits of its global tables."""
+    known = {each.region: each for each in _replicators(target)}
+    if region not in known:
+        raise SetupError(f"Region {region} is not among those that this command can reach: {', '.join(known)}.")
+    request = AcceptLossRequest(cluster_id=known[region].cluster_id)
+    return AcceptLossReply.FromString(await _call(known[region], "Regions/AcceptLoss", request, REPAIR_S))
 
 
 async def _call(to: ReplicatorSettings, method: str, request: Message, seconds: float) -> bytes:

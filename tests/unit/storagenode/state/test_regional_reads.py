@@ -120,7 +120,7 @@ def test_a_fill_names_items_by_number_and_by_bytes(east: Leader) -> None:
 
 def test_a_regions_progress_is_reported(east: Leader) -> None:
     def state(region: str = WEST, taken: int = 0) -> storage_pb2.RegionReply:
-        return reads.state_of(east.store, east.partition.readers, number(region), taken)
+        return reads.state_of(east.store, east.partition.readers, (), number(region), taken)
 
     stamp = east.partition.applied.stamp
     assert (state().waiting, state().settled, state().filled) == (0, stamp, True)
@@ -143,14 +143,14 @@ def test_a_regions_progress_is_reported(east: Leader) -> None:
 
 def test_a_write_from_another_region_keeps_no_region_waiting(east: Leader) -> None:
     take(east, [row(key("b", 1), body("b"), make_stamp(NOW_MS, 1), WEST, 1)], 1)
-    state = reads.state_of(east.store, east.partition.readers, number(SOUTH))
+    state = reads.state_of(east.store, east.partition.readers, (), number(SOUTH))
     assert (state.waiting, state.settled) == (0, east.partition.applied.stamp)
 
 
 def test_a_region_that_is_not_filled_holds_every_tombstone_back() -> None:
     leader = Leader(table=global_table(EAST, SOUTH)[EAST])
     append(leader, leader.partition.propose_schema(msgspec.structs.replace(TABLES[EAST], schema_version=2)))
-    assert reads.state_of(leader.store, leader.partition.readers, number(WEST)).settled == 0
+    assert reads.state_of(leader.store, leader.partition.readers, (), number(WEST)).settled == 0
 
 
 def test_old_tombstones_are_found_by_stamp_and_region(east: Leader) -> None:
@@ -245,7 +245,7 @@ def test_only_the_changes_of_a_global_table_are_kept_for_regions() -> None:
 
 def test_no_stamp_is_settled_while_a_region_lacks_changes_of_the_parent(east: Leader) -> None:
     def settled(leader: Leader) -> int:
-        return reads.state_of(leader.store, leader.partition.readers, number(WEST), leader.position).settled
+        return reads.state_of(leader.store, leader.partition.readers, (), number(WEST), leader.position).settled
 
     east.put(item("a", 1))
     sealed_at = append(east, seal_entry(Split(b"m" * 16, 30, 31), ALL_KEYS, east.position + 1))
