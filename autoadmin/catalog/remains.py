@@ -20,11 +20,9 @@ from trizone.autoadmin.catalog.changes import Catalog, CatalogChange, drop_order
 from trizone.cluster.catalog.destinations import all_deliveries
 from trizone.cluster.catalog.topology import CatalogTable, Topology
 from trizone.cluster.features import Feature
-from trizone.cluster.settings import AutoAdminSettings
+from trizone.cluster.settings import EPHEMERAL_DELETED_TABLES, AutoAdminSettings
 from trizone.dynamo.table import DISABLED_STREAM_SECONDS, Table
 
-EPHEMERAL_KEPT: Final = 8
-"""How many remains a test server keeps. 100 took 2,700 open files and 1.5 GB in one process."""
 EMPTY_KEPT: Final = 8
 """How many remains without records stay, so that their readers see the shards end."""
 EXPIRED: Final = "Changes that had not been delivered have expired"
@@ -107,9 +105,8 @@ def _without_tables(catalog: Catalog, tables: Collection[int]) -> CatalogChange 
 
 def _limit(settings: AutoAdminSettings) -> int | None:
     """Return how many remains are kept at most, or None if all are."""
-    if settings.deleted_tables_kept >= 0:
-        return settings.deleted_tables_kept
-    return EPHEMERAL_KEPT if settings.ephemeral else None
+    is_chosen = settings.deleted_tables_kept != EPHEMERAL_DELETED_TABLES
+    return settings.deleted_tables_kept if is_chosen or settings.ephemeral else None
 
 
 def _horizon(now: float, settings: AutoAdminSettings) -> float:

@@ -15,6 +15,8 @@ Text = Annotated[str, Meta(min_length=1)]
 Seconds = Annotated[float, Meta(gt=0)]
 Count = Annotated[int, Meta(ge=1)]
 INITIAL_PARTITIONS_MAX = 10_000
+EPHEMERAL_DELETED_TABLES = 8
+"""The partitions of 100 deleted tables took 2,700 open files and 1.5 GB in a test server."""
 Bytes = Annotated[int, Meta(ge=1)]
 HOST_PORT = r"^[^\s:]+:[0-9]{1,5}$"
 HOST_PORT_OR_NOTHING = r"^([^\s:]+:[0-9]{1,5})?$"
@@ -260,9 +262,9 @@ class AutoAdminSettings(Settings, frozen=True, kw_only=True, forbid_unknown_fiel
     stream_retention: Seconds = 86_400.0
     """How long the streams of a deleted table or a disabled Kinesis destination are kept, up to a day. Give it the
     value that the storage nodes have."""
-    deleted_tables_kept: Annotated[int, Meta(ge=-1)] = -1
-    """How many deleted tables keep their streams; older ones lose their records early. -1: all, but 8 in an ephemeral
-    cluster. 0: streams are deleted with their table."""
+    deleted_tables_kept: Annotated[int, Meta(ge=0)] = EPHEMERAL_DELETED_TABLES
+    """How many deleted tables keep their streams in a test server, which is ephemeral. Any other cluster keeps all,
+    unless this differs from its default. 0: streams are deleted with their table."""
     archive_interval: Annotated[float, Meta(gt=0, le=20)] = 1.0
     """Seconds between two uploads of a table's changes to the archive."""
     archive_bytes_per_second: Bytes = 32 << 20
