@@ -193,7 +193,7 @@ def test_a_sealed_partition_stays_until_the_archive_has_recorded_its_children(mo
 
 
 @pytest.mark.rotating
-def test_a_long_outage_costs_the_window_and_neither_the_disk_nor_a_backup():
+def test_a_long_outage_costs_neither_the_disk_nor_an_earlier_time_nor_a_backup():
     async def story(world):
         await world.put("a")
         before, backup = await world.moment(), await world.back_up()
@@ -206,7 +206,7 @@ def test_a_long_outage_costs_the_window_and_neither_the_disk_nor_a_backup():
         assert await until(lambda: world.change_rows() <= small, step=0.1)
         world.store.available = True
         assert await world.restored(await world.moment()) == "abcdefgh"
-        assert await world.restored(before) == "InvalidRestoreTimeException"
+        assert await world.restored(before) == "a"
         assert await world.restored(backup) == "a"
 
     run(story)
