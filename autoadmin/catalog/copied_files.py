@@ -20,21 +20,27 @@ from trizone.dynamo.table import Table
 def with_copies_judged(catalog: Catalog, reported: Mapping[int, str]) -> CatalogChange | None:
     """Record what the findings of the live nodes mean, and drop the records of tables and nodes that have gone.
 
-    `reported` has the name of each live node's last finding. One is judged once each of the node's partitions has a
-    majority of copies, or a live replica with its own files, whose roll call then covers the copy.
+    `reported` has the name of each live node's last finding. A partition is *clear* if it has a majority of copies, or
+    a live replica with its own files, whose roll call then covers the others. A node waits for its judgement while none
+    of its partitions is clear, since they cannot serve either. Then those that are not clear count as copied.
     """
     topology = catalog.topology
     copies = {node for node, copy in reported.items() if awaits_judgement(topology, node, copy)}
-    tables: dict[str, bool | None] = {}
-    unjudged: set[int] = set()
-    for table in _linked_tables(topology) if copies else ():
-        for partition in topology.partitions_of(table.id):
-            nodes = {replica.node for replica in partition.replicas}
-            if _is_majority(copies, nodes):
-                tables[str(table.id)] = True
-            elif nodes.isdisjoint(reported.keys() - copies):
-                unjudged |= nodes
-    judged: dict[str, str | None] = {str(node): reported[node] for node in copies - unjudged}
+    originals = reported.keys() - copies
+    placements = [
+        (table.id, {replica.node for replica in partition.replicas})
+        for table in (_linked_tables(topology) if copies else ())
+        for partition in topology.partitions_of(table.id)
+    ]
+    hosts = {node for _, nodes in placements for node in nodes}
+    clear = {node for _, nodes in placements if _is_majority(copies, nodes) or nodes & originals for node in nodes}
+    due = copies - (hosts - clear)
+    tables: dict[str, bool | None] = {
+        str(table): True
+        for table, nodes in placements
+        if _is_majority(copies, nodes) or (nodes & due and not nodes & originals)
+    }
+    judged: dict[str, str | None] = {str(node): reported[node] for node in due}
     judged |= {node: None for node in topology.records.get(JUDGED_COPIES.name, ()) if int(node) not in topology.nodes}
     tables |= {each: None for each in topology.records.get(COPIED_TABLES.name, ()) if not _is_linked(topology, each)}
     return with_records(catalog, COPIED_TABLES, tables, with_records(catalog, JUDGED_COPIES, judged))

@@ -176,11 +176,11 @@ class Regions:
         reply.epoch, end = partition.applied.epoch, partition.readers.span.end
         if request.HasField("roll_call") and request.roll_call.epoch == reply.epoch:
             led, testimonies = self._of(hosted), request.roll_call.testimonies
-            if not roll_call.hear(request.number, testimonies, hosted.partition_id, hosted.keys, sealed=bool(end)):
-                reply.went_back = True
-            elif not roll_call.has_passed(request.number) and led.term_at <= partition.applied.position:
+            has_all = roll_call.hear(request.number, testimonies, hosted.partition_id, hosted.keys, sealed=bool(end))
+            if has_all and not roll_call.has_passed(request.number) and led.term_at <= partition.applied.position:
                 led.term_at = hosted.propose(encode_term(request.roll_call.term))
-            self._stale_items.record_roll_call(hosted, table, request.number, has_failed=reply.went_back)
+            self._stale_items.record_roll_call(hosted, table, request.number, has_failed=not has_all)
+        reply.went_back = self._stale_items.has_failed(hosted, request.number)
         if roll_call.has_passed(request.number):
             reply.term = roll_call.term
             reply.attestations.extend(roll_call.attestations(end or partition.applied.position))

@@ -220,7 +220,7 @@ class Regional:
                 if old.stored is not None and old.body != row.body:
                     outcome.hold_back(row.key, old, local.stamp)
                     continue
-            outcome.rows.append(self._accept_row(row, table, position))
+            outcome.rows.append(self._accept_row(row, table, position, write.number))
             self._observe(row.stamp, wall_ms)
             if row.clock and not _is_ahead(row.clock, wall_ms):  # its tombstone must age from then on
                 self._items.clock.observe_stamp(row.clock)
@@ -236,13 +236,15 @@ class Regional:
         else:
             self._items.clock.observe_stamp(stamp)
 
-    def _accept_row(self, row: storage_pb2.RegionalRow, table: Table, position: int) -> RegionalRow:
+    def _accept_row(self, row: storage_pb2.RegionalRow, table: Table, position: int, sender: int) -> RegionalRow:
         """Charge a winning row and put it in flight, with the stamp and region of its original write."""
+        is_expiry = row.deleted and row.clock and row.region != region_of(table, sender)
+        flags = codec.EXPIRED_ELSEWHERE if is_expiry else 0
         number = number_of(table, row.region)
         assert number is not None, "rows of unknown regions are refused"
         (old, _), changed = self._items.current(row.key), _change(row)
         growth = self._items.charge_promised(row.key, old, changed)
-        stored = self._items.put_in_flight(row.key, changed, growth, row.stamp, position, 0, number)
+        stored = self._items.put_in_flight(row.key, changed, growth, row.stamp, position, flags, number)
         return RegionalRow(row.key, stored, old.size)
 
     def _accept_ordered(self, row: storage_pb2.RegionalRow, table: Table, wall_ms: int, position: int) -> RegionalRow:

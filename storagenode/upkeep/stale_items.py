@@ -16,7 +16,7 @@ from trizone.cluster.catalog.recoveries import force_order
 from trizone.cluster.features import Feature
 from trizone.dynamo.link_states import awaits_comparison, went_back
 from trizone.dynamo.regions import receiving_regions
-from trizone.dynamo.table import Table
+from trizone.dynamo.table import RegionReplica, Table
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.upkeep.region_start import RegionStart
@@ -38,13 +38,21 @@ class StaleItemGuard:
         self._node, self._copy = parts.identity.node, parts.copy
         self._topology = parts.topology
         self._start = start
+        self._clock = parts.clock
+        # A roll call follows an exchange of all tables' settings. Without one, expiry waits until this boot time.
+        self._settings_are_current_at = parts.clock.boottime() + parts.settings.region_retention
         # The origin numbers of the regions whose last roll call has failed, also in an earlier epoch.
         self._failed: WeakKeyDictionary[HostedReplica, set[int]] = WeakKeyDictionary()
 
     def record_roll_call(self, hosted: HostedReplica, table: Table, number: int, *, has_failed: bool) -> None:
         """Record the result of a leader's roll call with the region that has this origin number."""
+        self._settings_are_current_at = 0.0
         others = {entry.number for entry in table.replicas} - {number}
         self._failed[hosted] = self._failed.get(hosted, set()) & others | ({number} if has_failed else set())
+
+    def has_failed(self, hosted: HostedReplica, number: int) -> bool:
+        """Return whether the replica's last roll call with the region that has this origin number has failed."""
+        return number in self._failed.get(hosted, ())
 
     def admission(self, hosted: HostedReplica) -> ItemAccess:
         """Return whether the partition's leader may serve updates, conditions, transactions and consistent reads."""
@@ -56,7 +64,7 @@ class StaleItemGuard:
         is_unsure = is_copy or self._start.is_under_way
         if not (is_unsure or failed or went_back(table)):
             return ItemAccess.SERVE
-        others = [entry for entry in receiving_regions(table) if entry.state != "CREATING"]
+        others = _other_replicas(table)
         if any(entry.number in failed or awaits_comparison(table, entry) for entry in others):
             return ItemAccess.REFUSE
         is_confirmed = not others or any(hosted.partition.roll_call.has_passed(entry.number) for entry in others)
@@ -68,6 +76,17 @@ class StaleItemGuard:
         """Return whether the partition's leader may delete expired items.
 
         Streams would report the expiry of a stale item, which another region may have renewed. So may the child of a
-        split that a forced survivor has missed.
+        split that a forced survivor has missed. And while this node was down, another region may have turned time to
+        live off.
         """
-        return not force_order(self._topology(), hosted.partition_id) and self.admission(hosted) is ItemAccess.SERVE
+        topology = self._topology()
+        if force_order(topology, hosted.partition_id) or self.admission(hosted) is not ItemAccess.SERVE:
+            return False
+        table = topology.table(hosted.table_id)
+        if table is None or not _other_replicas(table) or topology.required_level < Feature.HEALING_LINKS:
+            return True
+        return self._clock.boottime() >= self._settings_are_current_at
+
+
+def _other_replicas(table: Table) -> list[RegionReplica]:
+    return [entry for entry in receiving_regions(table) if entry.state != "CREATING"]

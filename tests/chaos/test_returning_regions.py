@@ -1,6 +1,7 @@
 """A region of real processes returns from a kill or from a copy of its folder, and destroys nothing in the other."""
 
 import asyncio
+import os
 import shutil
 import signal
 import time
@@ -17,7 +18,7 @@ NAMES = EAST, WEST = "us-east-1", "eu-west-1"
 TABLES = ("accounts", "payments")
 ACCOUNTS = 16
 PAYMENT = 1_000_000
-SESSION_S = 15
+SESSION_S = 8
 EXPIRY = {"Enabled": True, "AttributeName": "ends"}
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(600)]
 
@@ -105,24 +106,25 @@ async def test_a_killed_region_replaces_no_payment_and_expires_no_renewed_sessio
         for number in range(ACCOUNTS + 1):
             await east.call("UpdateItem", adding("sessions", number, ends, "ends"))
         await holds(west, "sessions", {str(number): ends for number in range(ACCOUNTS + 1)}, "ends")
+        frozen = await east.signal_replicator(signal.SIGSTOP)
+        for number in range(ACCOUNTS):
+            renewed = {"id": {"S": str(number)}, "ends": {"N": str(ends + 86_400)}}
+            await east.call("PutItem", {"TableName": "sessions", "Item": renewed})
+        await holds(west, "sessions", {}, "ends")
         clients = [asyncio.create_task(transact(west.client(str(n), n), n)) for n in range(ACCOUNTS)]
         await eventually_async(lambda: len(done) == ACCOUNTS, "every client has finished a transaction")
         await west.kill()
         for client in clients:
             client.cancel()
         for number in range(ACCOUNTS):
-            renewed = {"id": {"S": str(number)}, "ends": {"N": str(ends + 86_400)}}
-            await east.call("PutItem", {"TableName": "sessions", "Item": renewed})
             for table in TABLES:
                 await east.call("UpdateItem", adding(table, number, PAYMENT))
         paid = {table: await numbers(east, table) for table in TABLES}
         sessions = {str(number): ends + 86_400 for number in range(ACCOUNTS)}
         await holds(east, "sessions", sessions, "ends")
-        await stop(east)  # so that the west does all its old work before it hears of the new
         await west.start()
-        await holds(west, "sessions", {}, "ends")
         await eventually_async(has_ended_transactions, "no item is locked")
-        await east.start()
+        os.kill(frozen, signal.SIGCONT)
         for region in (west, east):
             await holds(region, "sessions", sessions, "ends")
             for table in TABLES:

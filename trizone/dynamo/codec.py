@@ -26,6 +26,9 @@ WRITTEN_BY_SERVICE = 2
 COMMITTED_LATE = 4
 """Flag: a transaction has written the item well after its prepare, so the position says nothing about its age."""
 
+EXPIRED_ELSEWHERE = 8
+"""Flag: another region has expired the item, and sends this tombstone although a third one is its origin."""
+
 _HEADER = Struct("<BBHIQQ")
 _CRC = Struct("<I")
 _CRC_AT = _HEADER.size

@@ -23,7 +23,7 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections import defaultdict
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Sequence
 from typing import Final, NamedTuple, Protocol
 
 from trizone.cluster.catalog.topology import Partition, PartitionState, Topology
@@ -55,6 +55,8 @@ BACKLOG_POLL_INTERVAL_S: Final = 1.0
 """How often the leader is polled for the backlog."""
 ROLL_CALL_INTERVAL_S: Final = 30.0
 """The roll call is repeated, because an attestation may reach the other region's disks only after the first."""
+SIBLINGS_WAIT_S: Final = 5.0
+"""How long a new term's first changes wait for the roll calls of the table's other partitions."""
 QUIET_RETRIES: Final = 20
 """How often a region that is not ready is asked again soon, before that counts as a failure."""
 CONFIRM_INTERVAL_S: Final = 0.25
@@ -131,6 +133,9 @@ class Link:
     def __init__(self, key: LinkKey, host: RegionLinkHost, sleep: Callable[[float], Awaitable[None]]) -> None:
         self.key = key
         self.state = LinkState()
+        self.siblings: Sequence[LinkState] = ()
+        """The states of all the table's links to this region."""
+        self._awaits_siblings_until = 0.0
         self._host = host
         self._sleep = sleep
         self._delivered_position = 0  # the region durably has all changes up to here; 0 before the first read
@@ -181,6 +186,8 @@ class Link:
             await self._roll_call(table, entry, partition)
         if self.state.went_back:
             return STANDBY_INTERVAL_S
+        if self._awaits_siblings():
+            return STALE_RETRY_INTERVAL_S
         wait_ms = FOLLOW_UP_WAIT_MS if self._acknowledged else LONG_POLL_MS
         changes = await self._read(table, partition, self._delivered_position, wait_ms)
         if changes.needs_roll_call:
@@ -240,6 +247,7 @@ class Link:
         read = storage_pb2.ReadRegion(number=self.key.number, taken=self._delivered_position)
         state = (await self._host.requests.call(Call.to(partition, table, read))).region
         self.state.cut_off = state.cut_off
+        self.state.went_back |= state.went_back  # the replicator that held that roll call may have died
         if not state.cut_off:
             self.state.waiting, self.state.waiting_since_ms = state.waiting, state.waiting_since_ms
         return state
@@ -255,6 +263,21 @@ class Link:
         self.state.went_back = self.state.is_unconfirmed = state.went_back
         if state.term != self._term:
             self._term, self._delivered_position, self._confirmed_position = state.term, 0, 0
+            self._awaits_siblings_until = self._host.clock.boottime() + SIBLINGS_WAIT_S
+
+    def _awaits_siblings(self) -> bool:
+        """Return whether another partition may yet show that the region went back.
+
+        This one passes if it was idle after the copy. Its changes are then left to the refill, which saves the items
+        that they overwrite.
+        """
+        if not self._awaits_siblings_until:
+            return False
+        is_early = self._host.clock.boottime() < self._awaits_siblings_until
+        if any(each.went_back or (is_early and each.is_unconfirmed) for each in self.siblings):
+            return True
+        self._awaits_siblings_until = 0.0
+        return False
 
     async def _confirm(self, table: Table, entry: RegionReplica, partition: Partition) -> None:
         """Let the next read confirm what was delivered, once the region's attestations of that are stored."""

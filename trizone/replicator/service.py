@@ -216,6 +216,9 @@ class Replicator:
         for key in sorted(wanted - self._links.keys()):
             link = Link(key, self, asyncio.sleep)
             self._links[key] = (link, self._tasks.restarting("region_link", link.run))
+        states = self._link_states()
+        for key, (link, _) in self._links.items():
+            link.siblings = states[key.table, key.number]
 
     # --- callbacks for components ---
 

@@ -222,7 +222,8 @@ def old_tombstones(
     """Scan the tombstones after a store key for those up to a stamp.
 
     Also returns the key to resume after, which is empty at the end. `numbers` restricts the originating regions; None
-    allows all. Tombstones that were written after `position` stay, unless that is 0.
+    allows all. An expiry reaches every region whatever its origin, so it is exempt. Tombstones that were written after
+    `position` stay, unless that is 0.
     """
     found: list[Tombstone] = []
     start, looked, last = through + b"\0" if through else layout.TOMBSTONE, 0, b""
@@ -232,7 +233,8 @@ def old_tombstones(
                 return found, last
             header = codec.header_of(stored)
             is_covered = header.stamp <= stamp and not 0 < position < header.position
-            if is_covered and (numbers is None or header.origin in numbers):
+            is_expiry = header.flags & (codec.WRITTEN_BY_SERVICE | codec.EXPIRED_ELSEWHERE)
+            if is_covered and (numbers is None or header.origin in numbers or is_expiry):
                 found.append(Tombstone(key[1:], header.stamp))
             looked, last = looked + 1, key
     return found, b""

@@ -26,6 +26,7 @@ from trizone.storagenode.state.commands.regions import RegionalCommand
 from trizone.storagenode.state.commands.transaction_groups import CommitsCommand, PreparesCommand
 from trizone.storagenode.state.commands.transactions import FinishCommand, Mark, OnCommit, PrepareCommand
 from trizone.storagenode.state.commands.writes import WritesCommand
+from trizone.storagenode.state.transactions.prepare_stamps import dated_by_prepare
 from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.store import SCHEMA
 
@@ -339,7 +340,8 @@ class _Stamps:
         replaced = last.stamp if last else 0
         if last is None or last.flags & codec.TOMBSTONE:
             replaced = max(replaced, self._floor)
-        if self._is_global and header.origin == OWN and header.stamp <= replaced:
+        is_of_client = header.origin == OWN and not header.flags & codec.WRITTEN_BY_SERVICE
+        if self._is_global and is_of_client and header.stamp <= replaced:
             header = header._replace(stamp=replaced + 1)
             logged = codec.encode(key, codec.body_of(logged), header)
         self._last[key] = header
@@ -365,11 +367,13 @@ def _logged_writes(entries: tuple[Entry, ...], stamps: _Stamps) -> Iterator[tupl
                 marks.update(command.marks)
             case FinishCommand() | CommitsCommand() as command:
                 grouped = isinstance(command, CommitsCommand)
+                keeps_stamps = grouped and command.keeps_stamps
                 for key in command.attempts if grouped else command.keys:
                     mark = marks.pop(key)
                     if (grouped or command.commit) and mark.on_commit:
                         flags = codec.TOMBSTONE if mark.on_commit is OnCommit.DELETE else 0
-                        header = codec.ItemHeader(flags, 0, mark.size, command.stamp, entry.position)
+                        late, stamp = dated_by_prepare(mark, command.stamp) if keeps_stamps else (0, command.stamp)
+                        header = codec.ItemHeader(flags | late, 0, mark.size, stamp, entry.position)
                         yield key, codec.encode(key, mark.body, header), entry.position
 
 

@@ -27,6 +27,7 @@ from trizone.autoadmin.catalog import copied_files
 from trizone.cluster.catalog.copied_files import COPIED_TABLES
 from trizone.dynamo import link_states
 from trizone.replicator.copied_tables import CopiedTables
+from trizone.replicator.link import Link
 from trizone.replicator.removed_items import RemovedItems
 from trizone.storagenode.core import copied_files as node_files
 from trizone.storagenode.upkeep.stale_items import StaleItemGuard
@@ -152,6 +153,27 @@ async def test_a_refill_saves_the_versions_that_lose_to_writes_before_the_first_
     assert {item["id"]["S"] for item in await table.overwritten(EAST)} == {"ada", "1"}
 
 
+@story()
+async def test_a_partition_that_was_idle_after_the_copy_overwrites_nothing_unsaved(table):
+    """Only the other partition fails its roll call."""
+    await table.call(WEST, "UpdateItem", **adding(10))
+    await table.put(WEST, *map(str, range(12)))
+    await table.split(WEST)
+    assert await until(lambda: len(table.leaders(WEST)) == 2 and table.is_at_rest())
+    (other,) = (hosted.keys for hosted in table.leaders(WEST) if table.row_key("ada") not in hosted.keys)
+    await asyncio.sleep(3)
+    copy = table.copy(WEST)
+    await table.put(WEST, next(id_ for id_ in map(str, range(12)) if table.row_key(id_) in other), value="lost")
+    assert await until(table.is_at_rest)
+    await table.restore(WEST, copy)
+    await table.call(EAST, "UpdateItem", **adding(1000))
+    await start_alone(table, 0)
+    await table.call(WEST, "UpdateItem", **adding(1))
+    await table.mend()
+    await table.converges_to("ada", *map(str, range(12)))
+    assert await saved_credits(table) == [1010], UNSAVED
+
+
 @story(EAST, WEST, SOUTH)
 async def test_a_third_region_saves_its_version_when_the_refill_is_passed_on(table):
     """Only the south has the credit 1,015, and it gets the west's update from the east."""
@@ -219,6 +241,12 @@ MUTANTS.add(
     test_a_refill_saves_the_versions_that_lose_to_writes_before_the_first_contact,
     UNSAVED,
     replaced(RemovedItems, "save_overwritten", nothing_async),
+)
+MUTANTS.add(
+    "send before the other partitions' roll calls",
+    test_a_partition_that_was_idle_after_the_copy_overwrites_nothing_unsaved,
+    UNSAVED,
+    replaced(Link, "_awaits_siblings", lambda _: False),
 )
 MUTANTS.add(
     "tell a third region nothing of the restore",

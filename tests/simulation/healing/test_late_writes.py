@@ -9,7 +9,7 @@ import pytest
 from tests.simulation.harness.linked_regions import EAST, SOUTH, TABLE, WEST
 from tests.simulation.healing.new_stamps import STAMPS_A_COMMIT, STAMPS_AN_EXPIRY
 from tests.simulation.healing.world import HEALS_S, becomes, story
-from tests.support.mutants.patches import edited, replaced
+from tests.support.mutants.patches import edited
 from tests.support.mutants.registry import Mutants
 from tests.support.mutants.suites import MutantTests
 from tests.support.waiting import until
@@ -42,12 +42,15 @@ async def ends_with(table, **wanted):
 # --- expiry ---
 
 
-async def renew_during_an_outage(table):
-    """Leave the west stopped with four sessions that have ended there. The east has renewed or deleted three."""
+async def renew_during_an_outage(table, *, is_stopped=True):
+    """Leave the west stopped or cut off, with four sessions that have ended. The east has renewed or deleted three."""
     await table.put(WEST, "renewed", "ended", lives_s=5)
     await table.put(EAST, "permanent", "deleted", lives_s=5)
     await table.converges_to("renewed", "ended", "permanent", "deleted")
-    await table.stop(WEST)
+    if is_stopped:
+        await table.stop(WEST)
+    else:
+        table.cut(WEST)
     await table.put(EAST, "renewed", lives_s=86_400)
     await table.call(EAST, "UpdateItem", Key={"id": {"S": "permanent"}}, UpdateExpression="REMOVE ends")
     await table.delete(EAST, "deleted")
@@ -56,10 +59,8 @@ async def renew_during_an_outage(table):
 
 @story(tier=pytest.mark.extended, nodes=PATIENT)
 async def test_an_expiry_removes_no_later_version(table):
-    await renew_during_an_outage(table)
-    table.cut(WEST)
-    await table.regions.start()
-    assert await until(lambda: table.leaders(WEST) and not table.rows(WEST), 20, 0.5), "a lone region expires nothing"
+    await renew_during_an_outage(table, is_stopped=False)
+    assert not table.rows(WEST), "a region that is cut off expires nothing"
     await table.mend()
     await table.converges_to("renewed", "permanent")
     await table.forgets_tombstones()
@@ -86,12 +87,23 @@ async def test_a_region_that_returns_learns_first_that_expiry_was_turned_off(tab
     await table.stop(WEST)
     with patch.object(update_time_to_live, "CHANGE_SECONDS_MIN", 0):
         await table.call(EAST, "UpdateTimeToLive", TimeToLiveSpecification={"Enabled": False, "AttributeName": "ends"})
-    await asyncio.sleep(6)
+    table.cut(WEST)
+    await table.regions.start()
+    await asyncio.sleep(15)
     table.regions.network.between_regions = 0.3
     await table.mend()
     await table.put(WEST, "after")
     await asyncio.sleep(5)
     await table.converges_to("kept", "after")
+
+
+@story(nodes={"region_retention": 20.0})
+async def test_a_region_that_starts_alone_expires_items_after_the_retention(table):
+    await table.put(WEST, "session", lives_s=1)
+    await table.stop(WEST)
+    table.cut(WEST)
+    await table.regions.start()
+    assert await until(lambda: table.leaders(WEST) and not table.rows(WEST), 30, 0.5)
 
 
 @story(nodes=PATIENT)
@@ -221,7 +233,7 @@ MUTANTS.add(
     "expire before the first contact",
     test_a_region_that_returns_learns_first_that_expiry_was_turned_off,
     LOST,
-    replaced(StaleItemGuard, "may_expire", lambda *_: True),
+    edited(StaleItemGuard, "may_expire", "self._settings_are_current_at", "0"),
 )
 MUTANTS.add(
     "age a tombstone by its stamp alone",

@@ -21,12 +21,13 @@ from tests.simulation.healing.credits import (
     seconds_of_update,
 )
 from tests.simulation.healing.world import HEALS_S, becomes, story
-from tests.support.mutants.patches import edited, replaced
+from tests.support.mutants.patches import edited, nothing_async, replaced
 from tests.support.mutants.registry import Mutants
 from tests.support.mutants.suites import MutantTests
 from tests.support.waiting import until
 from trizone.dynamo import link_states
 from trizone.replicator.compare import Comparer
+from trizone.replicator.refills import Refills
 from trizone.storagenode.state import items
 from trizone.storagenode.upkeep.stale_items import StaleItemGuard
 
@@ -169,6 +170,21 @@ async def test_an_operator_accepts_the_loss_of_one_restore(table):
         await table.mend()
         await asyncio.sleep(10)
         assert await refuses(table), "it builds on a stale item"
+
+
+@story()
+async def test_a_failed_roll_call_is_recorded_although_its_replicator_dies_and_the_other_region_falls_silent(table):
+    await go_back(table)
+    with patch.object(Refills, "round", nothing_async):
+        await table.mend()
+        assert await until(lambda: refuses(table))
+        await table.regions.clusters[WEST].replicators[0].crash()
+    table.cut(WEST)
+    await table.regions.start()
+    await becomes(table, WEST, EAST, "REFILLING")
+    await table.accept_loss(WEST)
+    await asyncio.sleep(1)
+    assert not await refuses(table)
 
 
 @story()

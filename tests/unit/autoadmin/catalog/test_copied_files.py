@@ -1,9 +1,12 @@
 """Auto-admin lists a global table as copied if most replicas of a partition are."""
 
+from dataclasses import replace
+
 import pytest
 
 from tests.support.samples.autoadmin import create, nodes, sample_catalog, sample_table
 from tests.support.samples.regional import EAST, WEST, global_table
+from trizone.autoadmin.catalog import changes
 from trizone.autoadmin.catalog.copied_files import with_copies_judged
 from trizone.cluster.catalog.copied_files import awaits_judgement, is_copied
 
@@ -43,3 +46,16 @@ def test_only_a_majority_of_copies_counts(rounds, tables):
 
 def test_a_lone_copy_is_not_judged():
     assert awaits_judgement(after({1: "a"}).topology, 1, "a")
+
+
+def test_a_node_that_can_serve_is_judged_although_one_of_its_partitions_lacks_a_majority():
+    table = global_table(EAST, WEST, table=sample_table("global"))[EAST]
+    catalog = create(sample_catalog(nodes(per_zone=2)), table, partitions=2)
+    first, second = catalog.topology.partitions_of(1)
+    serving = [replica.node for replica in first.replicas]
+    stranded = replace(second, replicas=(replace(second.replicas[0], node=serving[0]), *second.replicas[1:]))
+    assert not {replica.node for replica in stranded.replicas[1:]} & set(serving)
+    catalog = catalog.after(changes.next_change(catalog, partitions=(stranded,)))
+    catalog = catalog.after(with_copies_judged(catalog, dict.fromkeys(serving, "") | {serving[0]: "a"}))
+    assert copied(catalog) == ["global"]
+    assert not awaits_judgement(catalog.topology, serving[0], "a")

@@ -4,18 +4,19 @@ import msgspec
 import pytest
 
 from tests.support.samples.partition import NOW_MS, TABLE, Leader, item, key
-from tests.support.samples.regional import EAST, WEST, append, global_table, row, take, tombstones
+from tests.support.samples.regional import EAST, SOUTH, WEST, append, global_table, row, take, tombstones
 from tests.support.samples.transactions import finish, prepare, put
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo import codec
 from trizone.dynamo.codec import make_stamp, stamp_milliseconds
-from trizone.dynamo.regions import AHEAD_MS_MAX, replica_of
+from trizone.dynamo.regions import AHEAD_MS_MAX, OWN, replica_of
 from trizone.dynamo.values import dump
 from trizone.storagenode.state.changes import regional_reads as reads
 from trizone.storagenode.state.changes.slices import read_changes
 from trizone.storagenode.state.regional import AHEAD
 
-TABLES = global_table(EAST, WEST, table=msgspec.structs.replace(TABLE, ttl_attribute="ends"))
+EXPIRING = msgspec.structs.replace(TABLE, ttl_attribute="ends")
+TABLES = global_table(EAST, WEST, table=EXPIRING)
 NUMBER = replica_of(TABLES[EAST], WEST).number
 KEY = key("a", 1)
 LATER_MS = NOW_MS + 600_000
@@ -70,6 +71,18 @@ def test_the_expiry_of_a_region_whose_clock_is_ahead_is_refused(east):
     assert take(east, [early], 2).type == AHEAD
     assert take(east, [early], 2, wall_ms=LATER_MS - 30_000).won == 1
     assert east.partition.applied.stamp > early.clock, "the tombstone would age from before the expiry"
+
+
+def test_the_tombstones_of_a_removed_regions_expired_items_are_no_orphans():
+    tables = global_table(EAST, WEST, SOUTH, table=EXPIRING)
+    east, written = Leader(table=tables[EAST]), make_stamp(NOW_MS, 0)
+    take(east, [row(KEY, dump(SESSION), written, SOUTH, 1)], 1)
+    expire(east)
+    expired, deleted = row(key("b", 1), None, written, SOUTH, 2), row(key("c", 1), None, written, SOUTH, 3)
+    expired.clock = make_stamp(LATER_MS, 0)
+    take(east, [expired, deleted], 3, wall_ms=LATER_MS)
+    found, _ = reads.old_tombstones(east.store, b"", written, frozenset({OWN}))
+    assert {each.key for each in found} == {KEY, key("b", 1)}
 
 
 def lock(leader):
