@@ -4,12 +4,16 @@ from __future__ import annotations
 
 import os
 import sys
+import time
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
 from functools import partial
 from pathlib import Path
 
 import pytest
 
 from tests.chaos.harness.deployment import CURRENT, Deployment, deployed
+from tests.chaos.harness.http_client import HttpClient
 from tests.chaos.harness.load import TABLE, Load, create_table
 from tests.chaos.harness.report import Report
 from tests.chaos.harness.upgrading import contents, faults, progress, writing
@@ -92,7 +96,57 @@ async def test_no_write_is_lost_during_an_upgrade_region_by_region(commit: str, 
                 await region.reaches("feature_level", SUPPORTED_LEVEL)
         await replicated(second, load)
         assert await faults(first, load) == []
+        assert await contents(first) == await contents(second)
     report.say(f"upgrade from {commit}, region by region: {len(load.acknowledged)} writes, none failed")
+
+
+async def test_expiries_and_transactions_reach_both_regions_at_every_step_of_an_upgrade(tmp_path: Path) -> None:
+    async def work(step: str) -> None:
+        """In each region, commit a transaction of two tables that puts one lasting item and one that expires."""
+        for index, region in enumerate(regions):
+            ends = {"ends": {"N": str(int(time.time()) + 1)}}
+            lasting, ending = ({"id": {"S": f"{kind} {index} {step}"}} for kind in ("lasting", "ending"))
+            puts = [(TABLE, lasting), (TABLE, ending | ends), ("local", lasting)]
+            actions = [{"Put": {"TableName": table, "Item": item}} for table, item in puts]
+            await call(region, "TransactWriteItems", TransactItems=actions)
+            wanted.add(lasting["id"]["S"])
+        await eventually_async(have_the_lasting_items, f"both regions have only the lasting items after {step}")
+
+    async def have_the_lasting_items() -> bool:
+        scans = [await call(region, "Scan", TableName=TABLE) for region in regions]
+        return all({item["id"]["S"] for item in scan["Items"]} == wanted for scan in scans)
+
+    async def call(region: Deployment, operation: str, **body: object) -> dict:
+        async with client_of(region) as client:
+            return await client.call(operation, body)
+
+    wanted: set[str] = set()
+    async with deployed(version_at(RELEASES[-1], tmp_path / "old"), tmp_path / "data", *REGIONS) as regions:
+        for region, table in ((regions[0], TABLE), (regions[0], "local"), (regions[1], "local")):
+            async with client_of(region) as client:
+                await create_table(client, table)
+        expiry = {"Enabled": True, "AttributeName": "ends"}
+        await call(regions[0], "UpdateTimeToLive", TableName=TABLE, TimeToLiveSpecification=expiry)
+        await call(regions[0], "UpdateTable", TableName=TABLE, ReplicaUpdates=[{"Create": {"RegionName": "us-east-1"}}])
+        await replicated(regions[1], Load())
+        for number, region in enumerate(regions):
+            for name in region.settings:
+                await region.stop(name)
+                await region.start(CURRENT, name)
+                await region.healthy()
+                await work(f"{number} {name}")
+            await region.reaches("required_level", SUPPORTED_LEVEL)
+            await work(f"{number} level")
+        assert [name for region in regions for name in region.settings if " ERROR " in region.log(name)] == []
+
+
+@asynccontextmanager
+async def client_of(region: Deployment) -> AsyncIterator[HttpClient]:
+    client = region.client(f"client-{time.monotonic_ns()}")
+    try:
+        yield client
+    finally:
+        await client.close()
 
 
 async def test_a_process_that_is_too_old_exits_with_one_sentence(tmp_path: Path) -> None:
