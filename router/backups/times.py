@@ -46,11 +46,12 @@ def restore_source(table: Table, time: float | None, window: RecoveryWindow | No
             f"Table '{table.name}' cannot be restored to '{iso_time(at / 1000)}', because {doubt}: choose another time",
         ) from None
     if source is None:
+        earlier = ", or within an earlier period that trizone status shows" if len(window.periods) > 1 else ""
         raise ApiError(
             "InvalidRestoreTimeException",
             f"RestoreDateTime '{iso_time(at / 1000)}' must be within EarliestRestorableDateTime "
             f"'{iso_time(earliest_shown(window))}' and LatestRestorableDateTime "
-            f"'{iso_time(latest / 1000)}' for table '{table.name}'",
+            f"'{iso_time(latest / 1000)}' for table '{table.name}'{earlier}",
         )
     return source
 

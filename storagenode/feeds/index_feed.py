@@ -69,10 +69,10 @@ def image_of(key: bytes, stored: bytes) -> Image:
 
 def images_of(change: Change) -> Images:
     """The items before and after a change. Raises CorruptItem."""
-    flags = codec.summary_of(change.after)[0]
+    flags, _, stamp = codec.summary_of(change.after)
     before = image_of(change.key, change.before) if change.before else None
     after = None if flags & codec.TOMBSTONE else image_of(change.key, change.after)
-    return Images(change.key, before, after, change.clock, flags & ~codec.TOMBSTONE)
+    return Images(change.key, before, after, change.taken or stamp, flags & ~codec.TOMBSTONE)
 
 
 class FedRow(msgspec.Struct, frozen=True):

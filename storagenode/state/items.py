@@ -92,8 +92,6 @@ class Items:
             return _refused(key, _MISSING, transaction_conflict(), marked_at)
         old, depends_on = self.current(key)
         outcome = decide_write(operation, old, self.indexed)
-        if self.may_lack_items and self._keeps_tombstones and _deletes_nothing(operation, old):
-            outcome = Changed(None, 0, b"")
         if isinstance(outcome, Changed):
             size = outcome.size
             write = Write(key, capacity.write_units(old.size, size), (), old, outcome, size, depends_on)
@@ -103,6 +101,8 @@ class Items:
                 self._add_indexes(write, outcome, brief)
         elif isinstance(outcome, Refused):
             return _refused(key, old, outcome.error, depends_on)
+        elif self.may_lack_items and self._keeps_tombstones and _deletes_nothing(operation, old):
+            write = Write(key, capacity.write_units(0, 0), (), old, Changed(None, 0, b""), 0, depends_on)
         else:  # it succeeds without a change, as the delete of a missing item does
             write = Write(key, capacity.write_units(old.size, 0), (), old, outcome, old.size, depends_on)
         if self.local_indexes is not None:

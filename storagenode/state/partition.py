@@ -135,11 +135,11 @@ class PartitionMachine:
         `takes_future` says whether all replicas can hold another region's stamps from the future, and `keeps_stamps`
         whether they can commit a global table's transactions under the stamps of their prepares.
         """
-        match kind := request.WhichOneof("operation"):
-            case "finish" | "commits":
-                finishes = [request.finish] if kind == "finish" else request.commits.commits[first:]
-                is_dated = is_global(self.schema) and keeps_stamps()
-                return finish(self.items, finishes, wall_ms, position, keeps_stamps=is_dated)
+        match request.WhichOneof("operation"):
+            case "finish":
+                return self._finish([request.finish], wall_ms, position, keeps_stamps)
+            case "commits":
+                return self._finish(request.commits.commits[first:], wall_ms, position, keeps_stamps)
             case "index_write":
                 return self._index_rows.decide(request.index_write, position)
             case "regional_write":
@@ -152,6 +152,11 @@ class PartitionMachine:
         if self.schema is not None and self.schema.journal is not None:
             return journal_writes.refuse_direct(request, first)
         return WriteRun(self.items, self._tokens, self.deduplication, request, wall_ms, position).decide(first)
+
+    def _finish(
+        self, finishes: Sequence[storage_pb2.Finish], wall_ms: int, position: int, keeps_stamps: Callable[[], bool]
+    ) -> Decision:
+        return finish(self.items, finishes, wall_ms, position, keeps_stamps=is_global(self.schema) and keeps_stamps())
 
     def expire(self, key: bytes, wall_ms: int, position: int) -> Propose | None:
         """The delete of an expired item, or None if it has not expired or a transaction holds it.

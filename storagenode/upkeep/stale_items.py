@@ -9,6 +9,7 @@ No timer ends either wait. Without any evidence, it waits only while the region 
 from __future__ import annotations
 
 from enum import Enum, auto
+from typing import Final
 from weakref import WeakKeyDictionary
 
 from trizone.cluster.catalog.copied_files import awaits_judgement, is_copied
@@ -20,6 +21,9 @@ from trizone.dynamo.table import RegionReplica, Table
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.upkeep.region_start import RegionStart
+
+CATCH_UP_S: Final = 5.0
+"""After a restart, expiry waits this long from the first contact, so that most renewals arrive before it."""
 
 
 class ItemAccess(Enum):
@@ -39,14 +43,15 @@ class StaleItemGuard:
         self._topology = parts.topology
         self._start = start
         self._clock = parts.clock
-        # A roll call follows an exchange of all tables' settings. Without one, expiry waits until this boot time.
-        self._settings_are_current_at = parts.clock.boottime() + parts.settings.region_retention
+        # In boot time. A roll call brings it forward, since it follows an exchange of all tables' settings.
+        self._expires_from = parts.clock.boottime() + parts.settings.region_retention
+        self._catch_up_s = CATCH_UP_S if parts.identity.incarnation > 1 else 0.0
         # The origin numbers of the regions whose last roll call has failed, also in an earlier epoch.
         self._failed: WeakKeyDictionary[HostedReplica, set[int]] = WeakKeyDictionary()
 
     def record_roll_call(self, hosted: HostedReplica, table: Table, number: int, *, has_failed: bool) -> None:
         """Record the result of a leader's roll call with the region that has this origin number."""
-        self._settings_are_current_at = 0.0
+        self._expires_from = min(self._expires_from, self._clock.boottime() + self._catch_up_s)
         others = {entry.number for entry in table.replicas} - {number}
         self._failed[hosted] = self._failed.get(hosted, set()) & others | ({number} if has_failed else set())
 
@@ -85,7 +90,7 @@ class StaleItemGuard:
         table = topology.table(hosted.table_id)
         if table is None or not _other_replicas(table) or topology.required_level < Feature.HEALING_LINKS:
             return True
-        return self._clock.boottime() >= self._settings_are_current_at
+        return self._clock.boottime() >= self._expires_from
 
 
 def _other_replicas(table: Table) -> list[RegionReplica]:

@@ -172,3 +172,4 @@ async def test_a_lone_region_serves_after_a_rename_but_waits_after_a_restore_unt
         await east.start()
         await holds(east, "accounts", {"1": 11})
         await eventually_async(has_saved, "the east has saved its version")
+        assert "-overwritten has items that a refill" in await command(data, "status")

@@ -2,7 +2,7 @@
 
 import asyncio
 from contextlib import contextmanager
-from unittest.mock import AsyncMock, patch
+from unittest.mock import AsyncMock, create_autospec, patch
 
 import pytest
 
@@ -21,6 +21,7 @@ from trizone.storagenode.feeds.regions import Regions
 from trizone.storagenode.serving.writes import WriteHandler
 from trizone.storagenode.state import regional
 from trizone.storagenode.state.changes import regional_reads
+from trizone.storagenode.state.regional import Regional
 from trizone.storagenode.upkeep.stale_items import StaleItemGuard
 
 RECEIPTS = "receipts"
@@ -69,7 +70,7 @@ async def test_an_expiry_removes_no_later_version(table):
 
 @pytest.mark.parametrize("nodes", [PATIENT, {}], ids=["catches up", "is refilled"])
 @pytest.mark.slow
-def test_a_region_that_returns_behind_a_backlog_spares_renewed_items(nodes):
+def test_a_region_that_returns_to_two_others_spares_renewed_items(nodes):
     @story(EAST, WEST, SOUTH, nodes=nodes)
     async def returns(table):
         await renew_during_an_outage(table)
@@ -78,6 +79,17 @@ def test_a_region_that_returns_behind_a_backlog_spares_renewed_items(nodes):
         await table.converges_to("renewed", "permanent")
 
     returns()
+
+
+@story(nodes=PATIENT)
+async def test_a_region_that_catches_up_quickly_reports_no_expiry_of_a_renewed_item(table):
+    await renew_during_an_outage(table)
+    table.regions.network.between_regions = 0.3
+    expire = create_autospec(Regional.expire, side_effect=Regional.expire)
+    with patch.object(Regional, "expire", expire):
+        await table.mend()
+        await table.converges_to("renewed", "permanent")
+    assert not expire.called
 
 
 @story(nodes=PATIENT)
@@ -233,7 +245,7 @@ MUTANTS.add(
     "expire before the first contact",
     test_a_region_that_returns_learns_first_that_expiry_was_turned_off,
     LOST,
-    edited(StaleItemGuard, "may_expire", "self._settings_are_current_at", "0"),
+    edited(StaleItemGuard, "may_expire", "self._expires_from", "0"),
 )
 MUTANTS.add(
     "age a tombstone by its stamp alone",

@@ -44,7 +44,7 @@ class NotArchivedError(ObjectStoreError):
     code = "NotArchived"
 
     def __init__(self) -> None:
-        super().__init__("The archive does not hold the table at that time; do all servers share one archive?")
+        super().__init__("The archive does not hold the table at that time; is it mounted and shared by all servers?")
 
 
 class FoundManifest(NamedTuple):

@@ -6,6 +6,7 @@ the drill all show that one list, and judge nothing themselves. A new kind of tr
 
 from __future__ import annotations
 
+import re
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
@@ -30,6 +31,8 @@ ROUTERS: Final = "routers"
 ARCHIVE, ENCRYPTION, HOT_PARTITIONS = "archive", "encryption", "hot partitions"
 UNENFORCED_POLICIES, AMBIGUOUS_POLICIES = "unenforced policies", "ambiguous policies"
 """The subjects that have a section of their own in `trizone status`."""
+SAVED_ITEMS: Final = re.compile(r"\.removed-\d{8}-\d{6}-(overwritten|undecided)$")
+"""The end of the names that `replicator/removed_items.py` gives."""
 
 _TABLE_STATES: Final[dict[str, tuple[Severity, str, str]]] = {
     "no majority": ("unavailable", "has", "Bring a zone back."),
@@ -227,6 +230,14 @@ def of_choices(status: Status) -> Iterator[StatusFinding]:
         yield StatusFinding("note", "upgrade", "Upgrades are held; see trizone cluster upgrade.", "")
 
 
+def of_saved_items(status: Status) -> Iterator[StatusFinding]:
+    """Yield a note for each table in which a refill has saved items that may still be wanted."""
+    for table in status.tables:
+        if SAVED_ITEMS.search(table.name):
+            text = f"Table {table.name} has items that a refill has removed or overwritten."
+            yield StatusFinding("note", "regions", text, "Put back those that you need, and delete it.")
+
+
 def of_faults(status: Status) -> Iterator[StatusFinding]:
     """Yield a note for each injected fault, unless the finding of a missing node names it."""
     named = set(_faults_of_absent_nodes(status).values())
@@ -249,6 +260,7 @@ RULES: Final = (
     of_keys,
     of_policies,
     of_choices,
+    of_saved_items,
     of_faults,
 )
 

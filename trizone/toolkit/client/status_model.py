@@ -356,7 +356,7 @@ def notices(status: Status) -> Iterator[tuple[str, str]]:
         "certificates": list(describe_certificates(status.expiring_certificates)),
         "refusals": _first_of(status.refusals),
         "nodes": _first_of(status.node_warnings),
-        "regions": _first_of([link.explanation for link in status.region_links]),
+        "regions": _first_of(list(dict.fromkeys(link.explanation for link in status.region_links))),
     }
     return ((subject, text) for subject, texts in by_subject.items() for text in texts)
 

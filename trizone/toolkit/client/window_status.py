@@ -45,7 +45,7 @@ def describe_windows(windows: Sequence[BrokenWindow]) -> Iterator[str]:
     for window in windows[:WINDOWS_NAMED]:
         for period in window.periods:
             is_growing = period is window.periods[-1] and not window.is_interrupted
-            end = "on" if is_growing else f"to {_shown(period.last)}"
+            end = "on" if is_growing else f"to {_shown(period.last)}, and then has a gap"
             yield f"{window.table} is restorable from {_shown(period.first)} {end}"
     if (more := len(windows) - WINDOWS_NAMED) > 0:
         yield f"recovery windows of other tables with gaps: {more:,}; --json and trizone archive verify list them"
