@@ -88,3 +88,26 @@ def test_a_handler_gets_the_projects_python_and_packages_and_still_finds_the_sdk
     files["template.json"] = sam_template(Count=sam_function("python3.12", CodeUri="src"))
     with stack_run(trizone_cluster, tmp_path, files) as run:
         has_printed(run, "runs on 3.11")
+
+
+@pytest.mark.extended
+def test_a_handler_gets_no_sdk_from_the_python_that_only_its_runtime_names(tmp_path, trizone_cluster):
+    version = f"python{sysconfig.get_python_version()}"
+    (library := tmp_path / "system/lib" / version).mkdir(parents=True)
+    for each in Path(sysconfig.get_path("stdlib")).iterdir():
+        if each.name != "site-packages":
+            (library / each.name).symlink_to(each)
+    python = tmp_path / "bin/python3.12"
+    system = f"PYTHONHOME={tmp_path}/system PYTHONUSERBASE={tmp_path}/user exec {os.path.realpath(sys.executable)}"
+    python.write_text(python.read_text().replace(f"exec {sys.executable} -S", system))
+    source = """
+import botocore, importlib.util, os
+def handler(*_):
+    print('runs on', os.environ['STARTED_AS'], botocore.__file__, importlib.util.find_spec('only_here'))
+"""
+    files = {"src/app.py": source, "template.json": sam_template(Count=sam_function("python3.12", CodeUri="src"))}
+    for owner in ("system", "user"):
+        files |= {f"{owner}/lib/{version}/site-packages/{name}.py": "" for name in ("botocore", "only_here")}
+    with stack_run(trizone_cluster, tmp_path, files) as run:
+        has_printed(run, "runs on 3.12")
+        has_printed(run, f"{OWN_PACKAGES}/botocore/__init__.py None")

@@ -177,7 +177,12 @@ class _DeployedTemplate:
         python = python_for_function(handler.folder, self._loaded.folder.resolve(), bundles, handler.lambda_runtime)
         if python.warning:
             say(f"The function {function.logical_id} {python.warning}")
-        return replace(handler, interpreter=python.program, libraries=handler.libraries + python.libraries)
+        return replace(
+            handler,
+            interpreter=python.program,
+            libraries=handler.libraries + python.libraries,
+            hides_system_packages=bool(python.libraries),
+        )
 
     def _layers(self, function: TemplateHandler, scratch: Path) -> Iterator[Layer]:
         for number, (path, prefix) in enumerate(function.layers):

@@ -56,7 +56,8 @@ class Handler:
     """A function's code. `name` is Lambda's `Handler`, and `variables` are set after all others.
 
     `lambda_runtime` is Lambda's `Runtime`, if a template gives it. `libraries` are the last folders in which modules
-    are looked for. `project` is where packages are installed, if that is not `folder`.
+    are looked for. `project` is where packages are installed, if that is not `folder`. With `hides_system_packages`,
+    Python finds nothing that is installed for the whole machine or for its user, unless `libraries` has it.
     """
 
     name: str
@@ -69,6 +70,7 @@ class Handler:
     layers: tuple[Layer, ...] = ()
     build: Build = field(default_factory=Build)
     libraries: tuple[Path, ...] = ()
+    hides_system_packages: bool = False
     project: Path | None = None
     lambda_runtime: str = ""
     memory_mb: int = 128

@@ -27,7 +27,10 @@ _QUESTION: Final = (
 
 
 class PythonChoice(NamedTuple):
-    """A handler's interpreter. `libraries` are searched last, and `warning` says why it may not fit."""
+    """A handler's interpreter. `warning` says why it may not fit.
+
+    `libraries` are searched last. If there are any, they replace the packages outside a virtual environment.
+    """
 
     program: str
     libraries: tuple[Path, ...] = ()

@@ -51,6 +51,8 @@ class Launch:
             "refusesCallbacks": StrictRule.CALLBACK_ON_NODE_24 in handler.strict_rules,
             "waitsForKept": StrictRule.KEPT_OPEN_AFTER_CALLBACK in handler.strict_rules,
         }
+        if handler.hides_system_packages:
+            settings["hidesSystemPackages"] = True
         self._rewrite_search_paths(lambda path: in_code(path, str(code.folder)))
         if handler.layers:
             opt = self._path("opt")

@@ -282,6 +282,16 @@ def _is_for_other_python(folder: str) -> bool:
     return bool(found) and not any(each.endswith(importlib.machinery.EXTENSION_SUFFIXES[0]) for each in found)
 
 
+def _hide_system_packages() -> None:
+    """Remove the machine's and the user's packages from the path. A boto3 before 1.28 there would call AWS.
+
+    Python's option -S would also remove a virtual environment's packages, `sitecustomize` and `exit`.
+    """
+    folders = [*site.getsitepackages([sys.base_prefix, sys.base_exec_prefix]), site.getusersitepackages()]
+    hidden = tuple(os.path.abspath(folder) + os.sep for folder in folders)
+    sys.path[:] = [each for each in sys.path if not (each + os.sep).startswith(hidden)]
+
+
 def _ensure_locale() -> None:
     """Let `setlocale(LC_ALL, "")` work as on Lambda, also if this machine lacks Lambda's locale."""
     try:
@@ -319,6 +329,8 @@ def main() -> None:
     here = os.path.dirname(os.path.realpath(__file__))
     os.environ.setdefault("AWS_EXECUTION_ENV", f"AWS_Lambda_python3.{sys.version_info.minor}")
     _ensure_locale()
+    if "hidesSystemPackages" in settings:
+        _hide_system_packages()
     # Layers that were compiled for another Python come last, so that installed copies of their packages win.
     foreign = list(filter(_is_for_other_python, settings["layered"]))
     layered = [each for each in settings["layered"] if each not in foreign]
