@@ -34,7 +34,7 @@ def rank(version, prefix, build):
 if __name__ == "__main__":
     if sys.version_info < OLDEST_VERSION:
         sys.exit(f"is Python {sys.version.split()[0]}")
-    for module in ("ensurepip", *PACKAGE["_OPTIONAL_MODULES"]):  # Debian has the first in a package of its own
+    for module in ("ensurepip", *PACKAGE["_STORAGE_MODULES"]):  # Debian has the first in a package of its own
         try:
             __import__(module)
         except ImportError:

@@ -41,8 +41,10 @@ if TYPE_CHECKING:
 __all__ = ["Cluster"]
 
 _OLDEST_PYTHON = (3, 14)
-_OPTIONAL_MODULES = ("_bz2", "_ctypes", "_lzma", "_ssl", "_zstd", "zlib")
-"""Services need these, and CPython is built without each whose library the builder lacks."""
+_OPTIONAL_MODULES = ("_ctypes", "_ssl", "zlib")
+"""Services and their clients need these, and CPython is built without each whose library the builder lacks."""
+_STORAGE_MODULES = (*_OPTIONAL_MODULES, "_zstd")
+"""Those that a storage node needs."""
 
 
 def _lacking(module: str) -> str:
@@ -53,8 +55,8 @@ def _lacking(module: str) -> str:
     )
 
 
-def _why_unable_to_run() -> str:
-    """Return why this platform or Python cannot run Trizone and what to do, or "" if it can."""
+def _why_unable_to_run(modules: tuple[str, ...] = _STORAGE_MODULES) -> str:
+    """Return why this platform or Python cannot run what needs `modules` and what to do, or "" if it can."""
     if not __path__:  # `trizone run --pytest` has loaded the portable modules, and its own Python runs the server
         return ""
     if sys.platform == "win32":
@@ -64,7 +66,7 @@ def _why_unable_to_run() -> str:
             f"Trizone now needs Python 3.14, and {sys.prefix} has {sys.version.split()[0]}. "
             "Run `make up` in Trizone's clone, which replaces its .venv, or install Trizone again with Python 3.14."
         )
-    return next((_lacking(name) for name in _OPTIONAL_MODULES if not find_spec(name)), "")
+    return next((_lacking(name) for name in modules if not find_spec(name)), "")
 
 
 def __getattr__(name: str) -> Any:

@@ -9,9 +9,9 @@ import sys
 from collections.abc import Callable, Sequence
 from functools import partial
 
-from trizone import _lacking, _why_unable_to_run
+from trizone import _OPTIONAL_MODULES, _lacking, _why_unable_to_run
 
-if _reason := _why_unable_to_run():  # before the imports that would fail
+if _reason := _why_unable_to_run(_OPTIONAL_MODULES):  # before the imports that would fail
     sys.exit(_reason)
 
 from trizone.cluster.runtime.image import is_image
@@ -79,6 +79,8 @@ GROUPS = {
 }
 COMMANDS = {name: summary for group in GROUPS.values() for name, summary in group.items()}
 """Each command with its summary, so that `trizone --help` imports none of them."""
+_SPAWNING_STORAGE = ("up", "container", "demo", "run")
+"""The commands that may run storage nodes in child processes, where a missing module would end in a traceback."""
 
 
 def parser(chosen: str | None = None) -> Parser:
@@ -227,6 +229,8 @@ def main(argv: Sequence[str] | None = None) -> int:
     arguments = argparse.Namespace()
     try:
         words = _own_arguments(sys.argv[1:] if argv is None else argv)
+        if _chosen(words) in _SPAWNING_STORAGE and (reason := _why_unable_to_run()):
+            raise SetupError(reason)
         with without_garbage_collection():
             top = parser(_chosen(words))
         arguments = top.parse_args(words)

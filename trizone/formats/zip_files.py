@@ -2,15 +2,17 @@
 
 from __future__ import annotations
 
-import bz2
-import lzma
 import struct
 import zipfile
 import zlib
 from collections.abc import Iterator
 from copy import copy
 from functools import partial
-from typing import IO, Final
+from typing import IO, TYPE_CHECKING, Final
+
+if TYPE_CHECKING:  # CPython may be built without these, so only a member that needs one imports it
+    import bz2
+    import lzma
 
 MEMBERS_MAX: Final = 100_000
 DIRECTORY_BYTES_MAX: Final = 16 << 20
@@ -62,8 +64,7 @@ class CheckedZip(zipfile.ZipFile):
         checksum = 0
         with self.open(raw) as packed:
             is_bzip2 = entry.compress_type == zipfile.ZIP_BZIP2
-            # For an empty member the loop does not run, so any decompressor will do, and no LZMA header is read.
-            decompressor = bz2.BZ2Decompressor() if is_bzip2 or not left else _lzma_decompressor(packed, left)
+            decompressor = _bzip2_decompressor() if is_bzip2 else _lzma_decompressor(packed, left)
             while left and not decompressor.eof:
                 data = packed.read(_PIECE_BYTES) if decompressor.needs_input else b""
                 if decompressor.needs_input and not data:
@@ -76,8 +77,18 @@ class CheckedZip(zipfile.ZipFile):
             raise zipfile.BadZipFile(f"Bad CRC-32 for file {entry.filename!r}")
 
 
+def _bzip2_decompressor() -> bz2.BZ2Decompressor:
+    import bz2
+
+    return bz2.BZ2Decompressor()
+
+
 def _lzma_decompressor(packed: IO[bytes], size: int) -> lzma.LZMADecompressor:
     """Read the header of a member of `size` bytes, and return the decompressor for the rest."""
+    import lzma
+
+    if not size:  # nothing will be decompressed, and the header may be missing
+        return lzma.LZMADecompressor()
     parameters, dictionary = _LZMA_HEADER.unpack(packed.read(_LZMA_HEADER.size).ljust(_LZMA_HEADER.size, b"\0"))
     dictionary = min(dictionary, size)
     if dictionary > DICTIONARY_BYTES_MAX:

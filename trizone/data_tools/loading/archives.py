@@ -5,9 +5,7 @@ The whole archive is unpacked and verified before any of its files is read.
 
 from __future__ import annotations
 
-import bz2
 import io
-import lzma
 import re
 import shutil
 import tarfile
@@ -29,6 +27,11 @@ from trizone.formats.signatures import is_text
 from trizone.formats.streams import Decompressor, compression_of
 from trizone.formats.zip_files import MEMBERS_MAX, CheckedZip
 
+try:
+    from lzma import LZMAError
+except ImportError:  # CPython may be built without lzma and bz2, so only an archive that needs one imports it
+    LZMAError = OSError  # type: ignore[assignment, misc]
+
 ARCHIVE: Final = re.compile(r".+\.(zip|tgz|tbz2|tar(\.(gz|bz2|xz))?)", re.IGNORECASE)
 UNPACKED_BYTES_MAX: Final = 4 << 30
 FOLDER_DEPTH_MAX: Final = 100
@@ -46,7 +49,8 @@ _DAMAGE: Final = (
     tarfile.TarError,
     zipfile.BadZipFile,
     zlib.error,
-    lzma.LZMAError,
+    LZMAError,
+    ModuleNotFoundError,
     FileError,
     EOFError,
     OSError,
@@ -88,6 +92,8 @@ def unpacked(path: Path, warn: Callable[[str], None]) -> Iterator[Path]:
 def _cause(error: Exception) -> str:
     if isinstance(error, MemoryError):
         return "it needs too much memory"
+    if isinstance(error, ModuleNotFoundError):
+        return f"this Python was built without {str(error.name).lstrip('_')}, so unpack it yourself"
     if isinstance(error, OSError):
         return error.strerror or "it is damaged"  # bzip2 reports damage as an OSError without a number
     return str(error)
@@ -146,10 +152,14 @@ def _decompressed(file: io.BufferedReader) -> io.BufferedIOBase:
     """Return a reader of the file's content. Its first bytes decide how it is decompressed."""
     start = file.peek(10)
     if re.match(rb"BZh[1-9]1AY", start):
+        import bz2
+
         return bz2.BZ2File(file)
     if start.startswith(b"\xfd7zXZ\0"):
         return io.BufferedReader(_XzStreams(file))
     if start.startswith(b"]\0\0\x80"):  # the older .lzma format
+        import lzma
+
         return lzma.LZMAFile(file)
     return io.BufferedReader(Decompressor(file, compression_of(start)))
 
@@ -158,8 +168,11 @@ class _XzStreams(io.RawIOBase):
     """An xz reader that accepts zeros after each stream. bsdtar writes them, and `LZMAFile` reports truncation."""
 
     def __init__(self, file: IO[bytes]) -> None:
+        import lzma
+
         self._file = file
-        self._stream = lzma.LZMADecompressor(lzma.FORMAT_XZ)
+        self._new_stream = partial(lzma.LZMADecompressor, lzma.FORMAT_XZ)
+        self._stream = self._new_stream()
 
     def readable(self) -> bool:
         return True
@@ -173,7 +186,7 @@ class _XzStreams(io.RawIOBase):
                 packed = next(filter(None, unpadded), b"")
                 if not packed:  # no further stream follows
                     break
-                self._stream = lzma.LZMADecompressor(lzma.FORMAT_XZ)
+                self._stream = self._new_stream()
             elif not self._stream.needs_input:
                 packed = b""
             elif not (packed := self._file.read(io.DEFAULT_BUFFER_SIZE)):
