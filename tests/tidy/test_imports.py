@@ -19,7 +19,18 @@ LIBRARIES = {"google", "msgspec", "orjson", "prometheus_client"}
 MAY_IMPORT = {
     "dynamo": {"isal", "msgspec", "orjson"},
     "replication": {"msgspec"},
-    "cluster": {*BASE, *LIBRARIES, "cryptography", "grpc", "httptools", "isal", "lmdb", "obstore", "uvloop"},
+    "cluster": {
+        *BASE,
+        *LIBRARIES,
+        "aiohappyeyeballs",
+        "cryptography",
+        "grpc",
+        "httptools",
+        "isal",
+        "lmdb",
+        "obstore",
+        "uvloop",
+    },
     "formats": {
         "dynamo",
         "cluster",
@@ -91,6 +102,7 @@ ONLY_IN = {
     "obstore": ("trizone/cluster/objects/s3.py",),
     "amazon": ("trizone/formats/ion_parser.py", "trizone/formats/ion_rows.py", "trizone/formats/ion_symbols.py"),
     "openpyxl": ("trizone/formats/sheets/workbooks.py", "trizone/formats/sheets/workbook_parts.py"),
+    "aiohappyeyeballs": ("trizone/cluster/net/http_client.py",),
     "httptools": ("trizone/api/http/connection.py", "trizone/cluster/net/http_client.py"),
     "isal": (
         "trizone/cluster/archive/encoding.py",

@@ -12,6 +12,7 @@ from functools import cache
 from typing import TYPE_CHECKING, Final, NamedTuple
 from urllib.parse import urlsplit
 
+import aiohappyeyeballs
 import httptools
 
 from trizone.cluster.net.trust import trusting
@@ -20,6 +21,8 @@ if TYPE_CHECKING:
     from trizone.cluster.net.http_proxy import HttpProxy
 
 CONNECT_S: Final = 5.0
+NEXT_ADDRESS_S: Final = 0.25
+"""A name's next address is tried as well if no connection has come about after this, as RFC 8305 recommends."""
 IDLE_S: Final = 1.5
 """An unused connection is closed after this. Some servers close theirs after 2 s, and a request could be lost."""
 IDLE_MAX: Final = 32
@@ -125,7 +128,7 @@ class HttpClient:
             async with asyncio.timeout(CONNECT_S):
                 if self._proxy:
                     return await self._connect_through(self._proxy)
-                return _HttpStreams(*await asyncio.open_connection(*self._address, ssl=self._tls, limit=READ_BYTES))
+                return await _open(*self._address, self._tls)
         except (OSError, UnicodeError, EOFError, asyncio.LimitOverrunError) as error:
             reason = getattr(error, "strerror", "") or str(error) or "no connection in time"
             raise HttpError(f"{self.url} cannot be reached: {reason}", was_sent=False) from None
@@ -133,7 +136,7 @@ class HttpClient:
     async def _connect_through(self, proxy: HttpProxy) -> _HttpStreams:
         """Connect to the proxy. For HTTPS, have it open a tunnel to the server."""
         tls = (self._tls or _system_trust()) if proxy.has_tls else None
-        reader, writer = await asyncio.open_connection(proxy.host, proxy.port, ssl=tls, limit=READ_BYTES)
+        reader, writer = await _open(proxy.host, proxy.port, tls)
         if self._tls:
             host, port = self._address
             target = f"[{host}]:{port}" if ":" in str(host) else f"{host}:{port}"
@@ -147,6 +150,14 @@ class HttpClient:
                 writer.transport.abort()
                 raise
         return _HttpStreams(reader, writer)
+
+
+async def _open(host: str | None, port: int, tls: ssl.SSLContext | None) -> _HttpStreams:
+    """Connect to the first address of `host` that answers. uvloop lacks asyncio's `happy_eyeballs_delay`."""
+    addresses = await asyncio.get_running_loop().getaddrinfo(host, port, type=socket.SOCK_STREAM)
+    opened = await aiohappyeyeballs.start_connection(addresses, happy_eyeballs_delay=NEXT_ADDRESS_S)
+    name = host if tls else None
+    return _HttpStreams(*await asyncio.open_connection(sock=opened, ssl=tls, server_hostname=name, limit=READ_BYTES))
 
 
 def _head(method: str, target: str, fields: Mapping[str, str]) -> bytes:

@@ -1,13 +1,16 @@
 """The HTTP client against a server that answers with given bytes."""
 
 import asyncio
+import socket
 from contextlib import asynccontextmanager, closing, suppress
 
 import pytest
+import uvloop
 
 from tests.support.garbage import cyclic_garbage
 from trizone.cluster.net import http_client
 from trizone.cluster.net.http_client import HttpClient, HttpError
+from trizone.cluster.net.http_proxy import HttpProxy
 
 OK = b"HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nhi"
 CHUNKED = b"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n1\r\nh\r\n"
@@ -104,3 +107,24 @@ async def test_text_cannot_add_a_header():
         with pytest.raises(AssertionError):
             await client.request("POST", "/", {"a": "b\r\nc: d"}, b"body", 30)
         assert not writers
+
+
+@pytest.mark.parametrize("run", [asyncio.run, uvloop.run], ids=["asyncio", "uvloop"])
+@pytest.mark.parametrize("proxy", [None, HttpProxy("localhost", 1, False, {})], ids=["direct", "proxy"])
+def test_an_address_that_drops_packets_does_not_hide_the_next(run, proxy, monkeypatch):
+    monkeypatch.setattr(http_client, "NEXT_ADDRESS_S", 0.01)
+
+    async def ask_by_name(silent):
+        async with serving(OK) as (direct, _):
+
+            async def resolve(host, port, **_):
+                addresses = (silent, direct._address) if host == "localhost" else [(host, port)]
+                return [(socket.AF_INET, socket.SOCK_STREAM, socket.IPPROTO_TCP, "", each) for each in addresses]
+
+            monkeypatch.setattr(asyncio.get_running_loop(), "getaddrinfo", resolve)
+            with closing(HttpClient("http://localhost:1", proxy=proxy)) as client:
+                return (await ask(client)).body
+
+    # Linux drops the packets for a listener whose queue is full.
+    with socket.create_server(("127.0.0.1", 0), backlog=0) as full, socket.create_connection(full.getsockname()):
+        assert run(ask_by_name(full.getsockname())) == b"hi"
