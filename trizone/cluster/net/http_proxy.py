@@ -1,13 +1,16 @@
-"""Chooses the HTTP proxy that the environment names for a URL, by the variables that curl reads."""
+"""Chooses the HTTP proxy that the environment names for a URL.
+
+It reads the variables as obstore does (hyper-util, matcher.rs), so that all requests to a bucket take the same way.
+"""
 
 from __future__ import annotations
 
+import os
 from base64 import b64encode
 from contextlib import suppress
 from ipaddress import ip_address, ip_network
 from typing import NamedTuple
 from urllib.parse import unquote, urlsplit
-from urllib.request import getproxies_environment
 
 
 class HttpProxy(NamedTuple):
@@ -21,9 +24,11 @@ class HttpProxy(NamedTuple):
 
 def proxy_for(url: str) -> HttpProxy | None:
     """Return the proxy from HTTP_PROXY, HTTPS_PROXY or ALL_PROXY, unless NO_PROXY has the host. Raises ValueError."""
-    target, proxies = urlsplit(url), getproxies_environment()
-    named = proxies.get(target.scheme) or proxies.get("all")
-    if not named or any(_covers(entry.strip(), target.hostname or "") for entry in proxies.get("no", "").split(",")):
+    if "REQUEST_METHOD" in os.environ:  # under CGI, a client can set HTTP_PROXY
+        return None
+    target = urlsplit(url)
+    named = _variable(f"{target.scheme}_proxy") or _variable("all_proxy")
+    if not named or any(_covers(entry.strip(), target.hostname or "") for entry in _variable("no_proxy").split(",")):
         return None
     proxy = urlsplit(named if "://" in named else f"http://{named}")
     if proxy.scheme not in ("http", "https") or not proxy.hostname:
@@ -32,6 +37,11 @@ def proxy_for(url: str) -> HttpProxy | None:
     headers = {"proxy-authorization": f"Basic {login}"} if proxy.username else {}
     has_tls = proxy.scheme == "https"
     return HttpProxy(proxy.hostname, proxy.port or (443 if has_tls else 80), has_tls, headers)
+
+
+def _variable(name: str) -> str:
+    """Return a variable's value. Its name in upper case wins, even if that value is empty."""
+    return os.environ.get(name.upper(), os.environ.get(name, ""))
 
 
 def _covers(entry: str, host: str) -> bool:

@@ -149,6 +149,32 @@ async def test_a_listing_takes_the_proxy_that_a_get_takes(scheme, tls_files, mon
 
 
 @pytest.mark.parametrize(
+    ("variables", "expected"),
+    [
+        ({"HTTP_PROXY": "{a}", "http_proxy": "{b}"}, "a"),
+        ({"ALL_PROXY": "{a}", "all_proxy": "{b}"}, "a"),
+        ({"ALL_PROXY": "{a}", "http_proxy": "{b}"}, "b"),
+        ({"HTTP_PROXY": "{a}", "http_proxy": ""}, "a"),
+        ({"HTTP_PROXY": "", "http_proxy": "{b}"}, "server"),
+        ({"Http_Proxy": "{a}"}, "server"),
+        ({"http_proxy": "{a}", "NO_PROXY": "127.0.0.1", "no_proxy": "other"}, "server"),
+        ({"http_proxy": "{a}", "NO_PROXY": "other", "no_proxy": "127.0.0.1"}, "a"),
+        ({"http_proxy": "{a}", "REQUEST_METHOD": "GET"}, "server"),
+    ],
+)
+async def test_a_listing_and_a_get_agree_on_which_variable_wins(variables, expected, monkeypatch):
+    with (
+        scripted(lambda _: page("server")) as server,
+        scripted(lambda _: page("a")) as a,
+        scripted(lambda _: page("b")) as b,
+    ):
+        for name, value in variables.items():
+            monkeypatch.setenv(name, value.format(a=a.url, b=b.url))
+        store = bucket(server.url, **KEY)
+        assert (await store.get("key"), await keys(store, "")) == (page(expected).encode(), [expected])
+
+
+@pytest.mark.parametrize(
     ("host", "is_direct"),
     [
         ("example.com", True),
