@@ -98,16 +98,18 @@ class S3ObjectStore:
             return bytes(await result.bytes_async())
 
     async def list(self, prefix: str = "") -> AsyncIterator[ObjectInfo]:
-        """The matching objects, without the empty ones that only mark a folder.
+        """The matching objects, without the listed folder's marker and the empty markers of other folders.
 
         The server is asked for the prefix's whole segments, because a bucket's policy need not allow anything longer.
         """
         if self._problem:
             raise AccessDeniedError(self._problem)
         folder = folder_of(prefix)
-        async with contextlib.aclosing(self._listing.objects(self._root + (folder and f"{folder}/"))) as objects:
+        listed = self._root + (folder and f"{folder}/")
+        async with contextlib.aclosing(self._listing.objects(listed)) as objects:
             async for each in objects:
-                if not each.key.startswith(self._root + prefix) or (each.key.endswith("/") and not each.size):
+                is_marker = each.key == listed or (each.key.endswith("/") and not each.size)
+                if is_marker or not each.key.startswith(self._root + prefix):
                     continue
                 name = each.key.removeprefix(self._root)
                 if not is_valid_key(name):

@@ -105,6 +105,12 @@ async def test_markers_of_folders_are_left_out_and_plain_keys_are_not_decoded():
         assert await keys(bucket(server.url)) == ["data/a+%20"]
 
 
+@pytest.mark.parametrize(("root", "prefix", "name"), [("", "data/", "data/a"), ("data", "", "a")])
+async def test_the_marker_of_the_listed_folder_may_have_content(root, prefix, name):
+    with scripted(lambda _: page("data/", "data/a", size=5)) as server:
+        assert await keys(bucket(server.url, root), prefix) == [name]
+
+
 @pytest.mark.parametrize(
     ("status", "code", "kind", "text"),
     [
