@@ -56,6 +56,11 @@ def _source() -> _AmbientSource:
     return next(source for source in _AmbientSource if all(map(os.environ.get, source.value)))
 
 
+def is_switched_on(variable: str, *other_words: str) -> bool:
+    """Return whether a variable has one of the words that obstore takes for true, or one of `other_words`."""
+    return os.environ.get(variable, "").lower() in ("1", "true", "on", "yes", "y", *other_words)
+
+
 def ambient_problem() -> str:
     """Return why nothing may fall back to the instance's role, or "" if there is no problem.
 
@@ -76,6 +81,7 @@ class S3Keys:
     def __init__(self, settings: Settings, clock: Clock, connect: Callable[[str], HttpClient]) -> None:
         self._settings, self._clock, self._connect = settings, clock, connect
         self._source, self._variables = _source(), dict(os.environ)
+        self._may_lack_session = is_switched_on("AWS_IMDSV1_FALLBACK")
         self._temporary: _TemporaryKey | None = None
         self._fetching = asyncio.Lock()
 
@@ -131,12 +137,21 @@ class S3Keys:
         return await _key_at(self._variables["AWS_CONTAINER_CREDENTIALS_FULL_URI"], headers)
 
     async def _of_instance(self) -> _TemporaryKey:
-        """Ask version 2 of the instance metadata service for a session, the role's name, and that role's key."""
+        """Ask the instance metadata service for a session, the role's name, and that role's key."""
         base = self._variables.get("AWS_METADATA_ENDPOINT", _INSTANCE_HOST).rstrip("/") + "/latest"
-        session = await _call(HttpClient, "PUT", f"{base}/api/token", {"x-aws-ec2-metadata-token-ttl-seconds": "600"})
-        headers, roles = {"x-aws-ec2-metadata-token": session.decode()}, f"{base}/meta-data/iam/security-credentials/"
+        headers, roles = await self._session_headers(f"{base}/api/token"), f"{base}/meta-data/iam/security-credentials/"
         role = await _call(HttpClient, "GET", roles, headers)
         return await _key_at(roles + quote(role.strip(), safe="+=,@"), headers)
+
+    async def _session_headers(self, url: str) -> dict[str, str]:
+        """Start a session of version 2 of that service. If it is denied, AWS_IMDSV1_FALLBACK allows doing without."""
+        try:
+            session = await _call(HttpClient, "PUT", url, {"x-aws-ec2-metadata-token-ttl-seconds": "600"})
+        except AccessDeniedError:
+            if self._may_lack_session:
+                return {}
+            raise
+        return {"x-aws-ec2-metadata-token": session.decode()}
 
     def _token_in(self, variable: str) -> str:
         return Path(self._variables[variable]).read_text("utf-8").strip()

@@ -20,7 +20,7 @@ from trizone.cluster.net.http_client import HttpAnswer, HttpClient, HttpError
 from trizone.cluster.net.http_proxy import proxy_for
 from trizone.cluster.net.trust import trusting
 from trizone.cluster.objects.s3_errors import error_of_answer
-from trizone.cluster.objects.s3_keys import S3Keys
+from trizone.cluster.objects.s3_keys import S3Keys, is_switched_on
 from trizone.cluster.objects.store import ObjectInfo, ObjectStoreError, StoreUnavailableError
 from trizone.cluster.runtime.clock import SystemClock
 from trizone.cluster.security.signing import signed_headers
@@ -45,6 +45,7 @@ class S3Listing:
         self._endpoint, self._bucket = settings.s3_endpoint, bucket
         self._clock = SystemClock()  # obstore signs by the machine's clock too
         self._keys = S3Keys(settings, self._clock, self._client)
+        self._pays = is_switched_on("AWS_REQUEST_PAYER", "requester")
 
     async def objects(self, prefix: str) -> AsyncGenerator[ObjectInfo]:
         """Yield the objects that the server lists for the prefix. Raises ObjectStoreError, also after some of them."""
@@ -95,6 +96,8 @@ class S3Listing:
         key, headers = await self._keys.current(), {"host": client.authority}
         if key.access_key:
             headers["x-amz-content-sha256"] = _NO_BODY
+            if self._pays:
+                headers["x-amz-request-payer"] = "requester"
             headers = signed_headers(key, self._clock.signing_time(), "GET", path, headers, b"")
         if not all(value.isascii() and value.isprintable() for value in headers.values()):
             raise ObjectStoreError("The access key for S3 or its token has a character that no request can carry")

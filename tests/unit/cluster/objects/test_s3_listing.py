@@ -263,3 +263,31 @@ async def test_a_key_is_renewed_before_its_end_and_a_failure_is_reported(tmp_pat
             (tmp_path / "token").write_text(token)
             with pytest.raises(kind, match="s3_ambient_credentials"):
                 await keys(store)
+
+
+@pytest.mark.parametrize(
+    ("value", "payer"), [("True", "requester"), ("1", "requester"), ("requester", "requester"), ("false", None)]
+)
+async def test_a_listing_offers_to_pay_if_a_get_does(value, payer, monkeypatch):
+    monkeypatch.setenv("AWS_REQUEST_PAYER", value)
+    with scripted(lambda _: page("data/a")) as server:
+        store = bucket(server.url, **KEY)
+        await store.get("data/a")
+        await keys(store)
+    assert [each.headers["x-amz-request-payer"] for each in server.requests] == [payer] * 2
+    assert {"x-amz-request-payer" in each.headers["authorization"] for each in server.requests} == {bool(payer)}
+
+
+async def test_an_instance_that_refuses_sessions_gives_its_key_only_with_the_fallback(tmp_path, monkeypatch):
+    def first_version(request):
+        request.headers["x-aws-ec2-metadata-token"] = "token"
+        return (403, "") if request.command == "PUT" else role_service(timedelta(hours=1))(request)
+
+    with scripted(first_version) as roles, scripted(lambda _: page("data/a")) as server:
+        use_role("instance", roles.url, tmp_path, monkeypatch)
+        with pytest.raises(AccessDeniedError, match="status 403"):
+            await keys(bucket(server.url, s3_ambient_credentials=True))
+        monkeypatch.setenv("AWS_IMDSV1_FALLBACK", "true")
+        store = bucket(server.url, s3_ambient_credentials=True)
+        await store.get("data/a")
+        assert await keys(store) == ["data/a"]
