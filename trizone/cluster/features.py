@@ -205,7 +205,7 @@ class Feature(IntEnum):
     auto-admin would prune those periods, and leave that record behind."""
 
     ENDED_DESTINATIONS = 57
-    """A disabled Kinesis destination keeps its stream, also in a deleted table, and auto-admin answers
+    """A disabled Kinesis destination keeps its stream, also in a deleted table, and every auto-admin answers
     `Admin/DiscardStreams`. An older process would take that destination for an active one."""
 
     RETURNING_REGIONS = 58

@@ -18,7 +18,11 @@ from trizone.autoadmin.catalog.remains import EMPTY_KEPT
 from trizone.autoadmin.plans.view import View
 from trizone.cluster.catalog.convert import update_to_wire
 from trizone.cluster.catalog.jobs import JOBS
+from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.clients.commands import DiscardStreams
+from trizone.cluster.features import Feature
+from trizone.cluster.net.transport import CallFailedError
+from trizone.dynamo.errors import ApiError
 from trizone.storagenode.replica_metrics import table_metrics
 from trizone.storagenode.storage import layout
 from trizone.toolkit.client.status_model import partitions
@@ -199,6 +203,37 @@ def test_a_deleted_table_frees_its_items_and_their_index_rows_over_a_failover(mo
         assert await versions_in(table, arn) == table.written
 
     run_splitting(story, EAST)
+
+
+@pytest.mark.rotating
+def test_a_deleted_table_is_discarded_during_an_upgrade_once_the_leader_has_the_call():
+    async def story(table):
+        regions, cluster = table.regions, table.regions.clusters[EAST]
+        await table.create(indexed=False)
+        await table.write(ITEMS)
+        (partition,) = table.partitions()
+        await regions.call(EAST, "DeleteTable")
+        operator = operator_of(cluster)
+        call = operator.client._transport.call
+
+        async def to_an_old_leader(address, method, *more):
+            if method == "Admin/DiscardStreams":
+                raise CallFailedError(method, address, "Method not found!")
+            return await call(address, method, *more)
+
+        with (
+            patch.object(operator.client._transport, "call", to_an_old_leader),
+            pytest.raises(ApiError, match=r"release 0\.7\.0 .* upgrade auto-admin first"),
+        ):
+            await DiscardStreams(TABLE).run(operator)
+        assert len(await DiscardStreams(TABLE).run(operator)) == 1
+        assert await until(
+            lambda: all(each.partition_id != partition.id for node in cluster.nodes for each in node.hosted_all()),
+            step=0.05,
+        )
+
+    with patch.object(Topology, "enabled", lambda _, feature: feature < Feature.DISCARDED_STREAMS):
+        run_splitting(story, EAST)
 
 
 REMAINS = "trizone.autoadmin.catalog.remains"

@@ -45,6 +45,7 @@ ATTEMPTS_MAX: Final = 20
 REPORTED_OBJECTS_MAX: Final = 8
 """For each table, to keep the catalog small. One damaged object is enough to cause a new snapshot."""
 IN_DOUBT: Final = "Auto-admin's leader changed during this command. Check whether it took effect before you repeat it."
+OLD_LEADER: Final = "release 0.7.0 and older cannot discard a deleted table's streams, so upgrade auto-admin first"
 
 
 class AdminConnection:
@@ -140,20 +141,24 @@ class DiscardStreams(AdminCommand[list[str]], frozen=True, omit_defaults=True):
         """Remove them from the table's definition. Storage nodes trim a stream that is not listed there."""
         topology = await admin.topology()
         remains = [each for each in topology.remains if each.deleted_name == self.table]
-        of_deleted = self.is_deleted or bool(remains and topology.table_named(self.table) is None)
-        if not topology.enabled(Feature.ENDED_DESTINATIONS if of_deleted else Feature.DISCARDED_STREAMS):
-            raise validation("Older processes would keep the stream's records: finish the upgrade first.")
-        return await (self._of_deleted(admin, remains) if of_deleted else self._of_live(admin))
+        if self.is_deleted or (remains and topology.table_named(self.table) is None):
+            return await self._of_deleted(admin, topology, remains)
+        if not topology.enabled(Feature.DISCARDED_STREAMS):
+            raise validation("Older storage nodes would keep the stream's records: finish the upgrade first.")
+        return await self._of_live(admin)
 
-    async def _of_deleted(self, admin: AdminConnection, remains: list[Table]) -> list[str]:
+    async def _of_deleted(self, admin: AdminConnection, topology: Topology, remains: list[Table]) -> list[str]:
+        """Drop these tables from the catalog, which processes of every feature level understand."""
         if not remains:
             raise validation(f"No deleted table {self.table!r} has a stream.")
+        # A leader that lacks the call looks like one that does not answer.
+        advice = "" if topology.enabled(Feature.ENDED_DESTINATIONS) else OLD_LEADER
         for table in remains:
             labels = [each.label for each in table.stored_streams]
             request = admin_pb2.TableRequest(
                 cluster_id=admin.cluster_id, name=self.table, table=table.id, streams=labels
             )
-            raise_for_error(await admin.call("Admin/DiscardStreams", request, admin_pb2.TableReply))
+            raise_for_error(await admin.call("Admin/DiscardStreams", request, admin_pb2.TableReply, advice))
         return [each.label for table in remains for each in table.stored_streams]
 
     async def _of_live(self, admin: AdminConnection) -> list[str]:
