@@ -50,11 +50,14 @@ async def delete_items(clock: Clock, replicas: Callable[[], Iterable[HostedRepli
 
 
 def _is_due(hosted: HostedReplica) -> bool:
-    """Return whether this leads a partition of a deleted table. A transaction that locks an item must end first."""
+    """Return whether this leads a partition of a deleted table. A transaction that locks an item must end first.
+
+    Without space it waits, because its entries would use up the spare log segment, which is for clients' deletes.
+    """
     schema = hosted.partition.applied_schema
     if schema is None or not schema.deleted_name or not hosted.owns_keys:
         return False
-    return not (hosted.partition.marks or hosted.errors.pause_s(ReplicaWork.STREAM))
+    return not (hosted.partition.marks or hosted.out_of_space or hosted.errors.pause_s(ReplicaWork.STREAM))
 
 
 def _step(hosted: HostedReplica, wall_ms: int) -> bool:

@@ -2,10 +2,12 @@
 
 import asyncio
 from functools import partial
+from math import inf
 from unittest.mock import patch
 
 import pytest
 
+from tests.simulation.checkers.bank import marks_left
 from tests.simulation.faults.splits import order_split
 from tests.simulation.harness.linked_regions import EAST, TABLE, WEST
 from tests.simulation.harness.splitting_table import STREAM, run_splitting
@@ -24,6 +26,7 @@ from trizone.cluster.features import Feature
 from trizone.cluster.net.transport import CallFailedError
 from trizone.dynamo.errors import ApiError
 from trizone.storagenode.replica_metrics import table_metrics
+from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.storage import layout
 from trizone.toolkit.client.status_model import partitions
 
@@ -234,6 +237,54 @@ def test_a_deleted_table_is_discarded_during_an_upgrade_once_the_leader_has_the_
 
     with patch.object(Topology, "enabled", lambda _, feature: feature < Feature.DISCARDED_STREAMS):
         run_splitting(story, EAST)
+
+
+@pytest.mark.rotating
+def test_a_replica_that_is_out_of_space_logs_no_deletes_of_items():
+    async def story(table):
+        await table.create(indexed=False)
+        await table.write(ITEMS)
+        (partition,) = table.partitions()
+        nodes = table.regions.clusters[EAST].nodes
+        replicas = [each for node in nodes for each in node.hosted_all() if each.partition_id == partition.id]
+        with patch.object(HostedReplica, "out_of_space", property(replicas.__contains__)):
+            await table.regions.call(EAST, "DeleteTable")
+            await asyncio.sleep(10)
+            assert [each.partition.applied.items for each in replicas] == [len(ITEMS)] * 3
+        await check_items_are_gone(table)
+
+    run_splitting(story, EAST)
+
+
+@pytest.mark.rotating
+@pytest.mark.parametrize("has_restart", [False, True])
+@pytest.mark.parametrize("dies_in", ["Coordinator._commit", "finish"])
+def test_the_locks_of_a_dead_coordinator_do_not_keep_a_deleted_tables_items(dies_in, has_restart):
+    async def story(table):
+        regions, cluster = table.regions, table.regions.clusters[EAST]
+        await table.create(indexed=False)
+        await table.write(ITEMS)
+        await table.split(*table.partitions())
+        puts = [{"Put": {"TableName": TABLE, "Item": {"id": {"S": str(name)}, "n": {"N": "2"}}}} for name in ITEMS]
+        with (
+            patch(f"trizone.router.transactions.coordinator.{dies_in}", lambda *_, **__: asyncio.Event().wait()),
+            patch("trizone.storagenode.upkeep.settling.MARK_TIMEOUT_S", inf),
+        ):
+            request = asyncio.ensure_future(regions.clients[EAST].call("TransactWriteItems", {"TransactItems": puts}))
+            await asyncio.sleep(1)
+            request.cancel()
+            await cluster.routers[0].crash()
+            await regions.start()
+            await regions.call(EAST, "DeleteTable")
+            for node in cluster.nodes if has_restart else ():
+                await node.crash(power_lost=True)
+            await regions.start()
+            await asyncio.sleep(5)
+            assert len(marks_left(cluster)) == len(ITEMS)
+        assert await until(lambda: not marks_left(cluster), 10, 0.1), "a lock stays"
+        await check_items_are_gone(table)
+
+    run_splitting(story, EAST)
 
 
 REMAINS = "trizone.autoadmin.catalog.remains"
