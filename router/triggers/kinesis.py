@@ -112,8 +112,7 @@ class KinesisHost(MappingHost):
         """Wait for a change as the base class does. Remove a stream that is delivered, and then its stored progress."""
         if known is not None and known == self.current():
             with contextlib.suppress(ApiError):
-                if await self._is_delivered():
-                    await self.discard_stream(await self.last_loss())
+                await self.discard_if_delivered()
         if (mapping := await super().mapping(known)) is None:
             await self.rows.delete()
         return mapping
@@ -129,15 +128,21 @@ class KinesisHost(MappingHost):
         losses = await self.rows.failures(1)
         return "".join(f"Changes were lost, last at {iso_time(each.time_ms)}: {each.error}" for each in losses)
 
-    async def discard_stream(self, note: str = "") -> None:
-        """Remove the stream of a disabled destination, whose description becomes `note`. Raises ApiError."""
-        if (found := self._find()) is not None:
-            await self.context.catalog.changes.discard_stream(found.table, self.id, note)
+    async def discard_if_delivered(self) -> bool:
+        """Remove a disabled stream that is delivered, and return whether it is gone. Raises ApiError.
+
+        The note of its last loss becomes the destination's description.
+        """
+        if (found := self._find()) is None:
+            return True
+        if not (found.stream.disabled and await self._is_delivered()):
+            return False
+        await self.context.catalog.changes.discard_stream(found.table, self.id, await self.last_loss())
+        return True
 
     async def _is_delivered(self) -> bool:
-        """Return whether the destination is disabled, and its consumer has finished every shard. Raises ApiError."""
-        found = self._find()
-        if found is None or not found.stream.disabled or (progress := await self.load()) is None:
+        """Return whether the consumer has finished every shard. Raises ApiError."""
+        if (progress := await self.load()) is None:
             return False
         if any(position != FINISHED for position in progress.positions.values()):
             return False

@@ -28,7 +28,6 @@ from trizone.dynamo.errors import (
     validation,
 )
 from trizone.dynamo.table import UNDELIVERED_DISCARDED, KinesisDestination, Precision, Table, TableStream
-from trizone.dynamo.triggers.cursor import FINISHED
 from trizone.dynamo.triggers.progress import CALL_FAILED, READ_FAILED
 from trizone.router.core.context import RequestContext
 from trizone.router.tables.table_changes import change_table
@@ -108,14 +107,25 @@ async def disable(name: str, arn: str, context: RequestContext) -> Table:
 
     table = await find_table(name, context)
     keeps_stream, description = context.catalog.topology.enabled(Feature.ENDED_DESTINATIONS), ""
-    if not keeps_stream and not await drain(_active(table, arn), context):
-        _log.warning("the Kinesis destination of table %s ends with changes that were not delivered", table.name)
-        description = UNDELIVERED_DISCARDED
+    if not keeps_stream:
+        description = await _drain_for_good(table, _active(table, arn), context)
     table = await _change(table, change, context)
-    if (ended := table.destinations[-1]).stream is not None and await drain(ended, context):
-        with contextlib.suppress(ApiError):  # its consumers do the same later
-            await KinesisHost(context, ended.stream.label).discard_stream()
+    if (stream := table.destinations[-1].stream) is not None:
+        host = KinesisHost(context, stream.label)
+        with contextlib.suppress(TimeoutError, ApiError):  # its consumers do the same later
+            async with asyncio.timeout(DRAIN_S):
+                while not await host.discard_if_delivered():  # noqa: ASYNC110 - another router may deliver
+                    await asyncio.sleep(POLL_INTERVAL_S)
     return table
+
+
+async def _drain_for_good(table: Table, destination: KinesisDestination, context: RequestContext) -> str:
+    """Wait for a destination whose stream cannot be kept, as during an upgrade. Return the note of its losses."""
+    assert destination.stream is not None
+    if await drain(destination, context):
+        return await KinesisHost(context, destination.stream.label).last_loss()
+    _log.warning("the Kinesis destination of table %s ends with changes that were not delivered", table.name)
+    return UNDELIVERED_DISCARDED
 
 
 async def drain(destination: KinesisDestination, context: RequestContext) -> bool:
@@ -125,10 +135,6 @@ async def drain(destination: KinesisDestination, context: RequestContext) -> boo
     with contextlib.suppress(TimeoutError, ApiError):
         async with asyncio.timeout(DRAIN_S):
             listing = await host.shards()
-            # A partition that has not ended a disabled stream yet may still add records.
-            while listing.is_disabled and any(shard.head != FINISHED for shard in listing.shards):
-                await asyncio.sleep(POLL_INTERVAL_S)
-                listing = await host.shards()
             while (progress := await host.load()) is not None:
                 if not await first_waiting(host, progress, listing):
                     return True

@@ -174,7 +174,7 @@ def test_a_record_that_is_too_large_or_invalid_is_given_up_alone(table, monkeypa
     eventually(lambda: "Changes were lost" in table.listed()[0].get("DestinationStatusDescription", ""), timeout=30)
     table.call("disable")
     assert len(table.records) == 11
-    assert "DestinationStatusDescription" not in table.listed()[0]
+    assert table.listed()[0]["DestinationStatusDescription"].startswith("Changes were lost")
 
 
 def test_a_record_above_one_mebibyte_reaches_a_stream_that_takes_it(table, monkeypatch):

@@ -20,9 +20,11 @@ from tests.support.waiting import until
 from trizone.cluster import ledger
 from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.clients.commands import DiscardStreams, _internal_table
+from trizone.cluster.consumer.ports import ShardRecords
 from trizone.cluster.consumer.progress_table import PURPOSE
 from trizone.cluster.features import Feature
 from trizone.cluster.net.aws_client import AwsClient
+from trizone.router.triggers.kinesis import KinesisHost
 from trizone.storagenode.space.disk_space import DiskSpace
 from trizone.storagenode.storage import layout
 
@@ -74,6 +76,10 @@ async def description(table):
 async def disable(table):
     with patch("tests.simulation.harness.client.TIMEOUT_RANGE_S", (30, 30)):
         await table.regions.call(EAST, "DisableKinesisStreamingDestination", **named())
+
+
+def upgrading(is_upgrading):
+    return patch.object(Topology, "enabled", lambda _, each: not is_upgrading or each < Feature.ENDED_DESTINATIONS)
 
 
 def versions(kinesis, region=EAST):
@@ -209,7 +215,7 @@ def test_a_disabled_destination_frees_the_rows_of_active_and_sealed_partitions(k
         await table.write(ITEMS)
         await asyncio.sleep(10)
         assert sum(bool(hosted.partition.readers) for hosted in replicas(table, id_)) == 9
-        with patch.object(Topology, "enabled", lambda _, each: end != "upgrading" or each < Feature.ENDED_DESTINATIONS):
+        with upgrading(end == "upgrading"):
             await disable(table)
         kinesis.is_down = end != "delivered"
         if end == "discarded":
@@ -282,6 +288,26 @@ async def disabled_in_an_outage(table, kinesis):
     assert await until(lambda: not progress_rows(table), step=0.05)
 
 
+async def with_empty_pages(table, kinesis, *, is_upgrading):
+    """A look at the backlog finds no record at first, as when a trim overtakes the read."""
+    read, seen = KinesisHost.read, set()
+
+    async def overtaken(host, shard, position, limit):
+        page = await read(host, shard, position, limit)
+        if limit == 1 and page.records and not (is_upgrading and shard in seen):
+            seen.add(shard)
+            return ShardRecords([], position if is_upgrading else page.next)
+        return page
+
+    await table.write(ITEMS)
+    if is_upgrading:  # only what is delivered during the request arrives
+        asyncio.get_running_loop().call_later(1, setattr, kinesis, "is_down", False)
+    with patch.object(KinesisHost, "read", overtaken), upgrading(is_upgrading):
+        await disable(table)
+    await asyncio.sleep(1)
+    await check_delivered(table, kinesis, table.written)
+
+
 async def enabled_again(table, kinesis, *, is_deleted):
     """Kinesis refuses the old changes for longer than the new ones."""
     regions = table.regions
@@ -340,7 +366,7 @@ MUTANTS.add(
     "a delivered stream stays",
     ENDINGS["disabled"],
     "a delivered stream stays",
-    replaced("trizone.router.triggers.kinesis.KinesisHost", "discard_stream", nothing_async),
+    replaced("trizone.router.triggers.kinesis.KinesisHost", "discard_if_delivered", nothing_async),
 )
 MUTANTS.add(
     "new changes overtake those of the disabled destination",
@@ -360,6 +386,37 @@ MUTANTS.add(
 @pytest.mark.parametrize("name", ENDINGS)
 def test_a_destination_that_ends_in_an_outage_gets_exactly_the_earlier_changes(name):
     ENDINGS[name]()
+
+
+@pytest.mark.rotating
+@pytest.mark.parametrize("is_upgrading", [False, True])
+def test_disabling_does_not_take_an_empty_page_for_a_delivered_stream(is_upgrading):
+    in_an_outage(with_empty_pages, is_upgrading=is_upgrading)
+
+
+@pytest.mark.rotating
+@pytest.mark.parametrize("is_upgrading", [False, True])
+def test_disabling_keeps_the_note_of_a_loss_and_holds_up_no_successor(kinesis, is_upgrading):
+    async def story(table):
+        await begin(table)
+        kinesis.is_down = True
+        for _ in range(2):
+            await table.write(ITEMS)
+            await asyncio.sleep(5)
+        await asyncio.sleep(40)
+        kinesis.is_down = False
+        await table.write(ITEMS)
+        assert await until(lambda: all(3 in versions(kinesis)[name] for name in table.written), step=0.05)
+        async with asyncio.timeout(3):
+            with upgrading(is_upgrading):
+                await disable(table)
+            assert "Changes were lost" in await description(table)
+            await table.regions.call(EAST, "EnableKinesisStreamingDestination", **named())
+            assert await description(table) == ""
+        await table.write(ITEMS)
+        assert await until(lambda: all(4 in versions(kinesis)[name] for name in table.written), 5, 0.05)
+
+    run_splitting(story, EAST, stream_retention=20)
 
 
 class TestMutants(MutantTests):

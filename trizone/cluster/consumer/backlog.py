@@ -33,9 +33,24 @@ async def first_waiting(host: Host, progress: MappingProgress, listing: Listing)
     found = []
     for start in range(0, len(behind), READS_AT_ONCE):
         some = behind[start : start + READS_AT_ONCE]
-        pages = await asyncio.gather(*(host.read(shard, at, 1) for shard, at, _ in some), return_exceptions=True)
-        for (_, _, head), page in zip(some, pages, strict=True):
-            if isinstance(page, BaseException):
-                raise page
-            found += [record for record in page.records if head == FINISHED or record.sequence < head]
+        for first in await asyncio.gather(*(_first(host, *each) for each in some), return_exceptions=True):
+            if isinstance(first, BaseException):
+                raise first
+            found += first
     return found
+
+
+async def _first(host: Host, shard: str, position: str, head: str) -> list[Record]:
+    """Return the shard's first record from `position` on, if that lies before `head`. Raises ApiError.
+
+    A page may be empty although records follow, as when a trim overtakes the read. The next read then passes that trim.
+    """
+
+    def is_before_head(place: str) -> bool:
+        return place != FINISHED and (head == FINISHED or place < head)
+
+    while True:
+        page = await host.read(shard, position, 1)
+        if page.records or page.at_head or not is_before_head(page.next):
+            return [record for record in page.records if is_before_head(record.sequence)]
+        position = page.next
