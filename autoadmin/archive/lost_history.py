@@ -4,11 +4,16 @@ The table uses its log positions again, so no cursor of the manifest holds any m
 snapshot, and the earlier times stay restorable up to the last one for which it has the changes of all partitions. The
 backup also has the later changes of the others. It is a *system backup*, like that of a deleted table, and backups.py
 completes it.
+
+If the catalog has gone back too, the earlier times are in the folder of the fork's *parent*, and are taken over. But a
+parent that has gone on after the fork is another cluster, such as the original of a copy, and its times are not.
 """
 
 from __future__ import annotations
 
+import asyncio
 import logging
+from typing import Final
 
 from msgspec.structs import replace
 
@@ -19,14 +24,18 @@ from trizone.autoadmin.catalog.changes import Catalog, CatalogChange
 from trizone.autoadmin.catalog.record_changes import with_records
 from trizone.cluster.archive import names
 from trizone.cluster.archive.encoding import ArchiveDamagedError, encode_document
-from trizone.cluster.archive.folder import TableFolder
-from trizone.cluster.archive.later_states import kept_backup_name, last_archived
+from trizone.cluster.archive.folder import TableFolder, fork_of
+from trizone.cluster.archive.later_states import is_within_survivors, kept_backup_name, last_archived
 from trizone.cluster.archive.manifest import TableManifest, closed, with_ended_period
 from trizone.cluster.archive.records import BACKUPS, SYSTEM_BACKUP_S, Backup, BackupManifest, backup_id, recorded_table
+from trizone.cluster.catalog.recoveries import last_recovery
 from trizone.cluster.catalog.setbacks import setback_of
 from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.features import Feature
 from trizone.cluster.runtime.clock import knows_time
+
+PARENT_SILENT_S: Final = 15.0
+"""A parent counts as ended once its manifest is this old. That of a busy table is at most 12 s behind."""
 
 _log = logging.getLogger(__name__)
 
@@ -40,8 +49,13 @@ async def end_lost_history(writer: TableWriter, context: ArchiverContext, polled
     setback = setback_of(context.control.topology, table_id)
     folder, last = await last_archived(writer.folder, saved, writer.claim.fork, setback.time or now)
     keeps_period = context.control.topology.enabled(Feature.RECOVERY_GAPS)
-    if folder is not writer.folder and keeps_period and _may_inherit(last, context.control.topology, table_id):
-        folder, saved = writer.folder, as_inherited(last)
+    if folder is not writer.folder and keeps_period:
+        if await _has_gone_on(writer, folder, last, now):
+            # The copy of a running cluster may have inherited changes from after its files were copied.
+            recovery = last_recovery(context.control.topology)
+            keeps_period = is_within_survivors(saved, recovery.losses if recovery else ())
+        elif _may_inherit(last, context.control.topology, table_id):
+            folder, saved = writer.folder, as_inherited(last)
     is_own = folder is writer.folder
     kept = await _last_state(writer, context, folder, last)
 
@@ -62,6 +76,23 @@ async def end_lost_history(writer: TableWriter, context: ArchiverContext, polled
     ended = closed(saved, until)
     await writer.save(replace(ended, setback=setback.id, clock=max(ended.clock, last.clock)))
     await writer.settle()
+
+
+async def _has_gone_on(writer: TableWriter, parent: TableFolder, last: TableManifest, now: float) -> bool:
+    """Return whether a parent has archived the table after the fork that left it, or if that fork is unknown.
+
+    The recovery may follow the fork at once. So a manifest that was recent at `now` is read again after a pause.
+    """
+    fork = writer.claim.fork
+    while fork is not None and fork.parents[0] != parent.root:
+        fork = await fork_of(parent.store, fork.parents[0])
+    if fork is None:
+        return True
+    ended = last.times.calendar_time(last.clock) / 1000
+    if ended <= fork.time and now - ended < PARENT_SILENT_S:
+        await asyncio.sleep(PARENT_SILENT_S - max(0.0, now - ended))
+        last = (await parent.find_manifest()).manifest
+    return last.times.calendar_time(last.clock) / 1000 > fork.time
 
 
 def _may_inherit(manifest: TableManifest, topology: Topology, table_id: int) -> bool:

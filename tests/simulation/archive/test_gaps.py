@@ -12,7 +12,7 @@ from msgspec.structs import replace
 
 from tests.simulation.archive.past_times import check_exact, check_in_gap, exported, refusals, start_export
 from tests.simulation.archive.stories import DAY_S, advance, first_moment, folder_of, moment, run
-from tests.simulation.checkers.restores import recovery_request
+from tests.simulation.checkers.restores import recovery_request, table_request
 from tests.simulation.followers.fates import LAGGING, OLD_CATALOG, TwoZonesLost
 from tests.simulation.scenarios.histories import SETTINGS, TABLE, ClusterCopy
 from tests.support.mutants.patches import edited, replaced, wrapped
@@ -22,7 +22,7 @@ from tests.support.simulated.machine import true_time
 from tests.support.waiting import until
 from trizone.autoadmin.archive.partitions import read_partition
 from trizone.cluster.archive.catalog_copy import copy_of
-from trizone.cluster.archive.records import ENDED_WINDOWS
+from trizone.cluster.archive.records import ENDED_WINDOWS, ROOTS
 from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.features import Feature
 from trizone.cluster.wire import admin_pb2
@@ -270,6 +270,56 @@ async def forced_recovery(copy, objects, fate):
     await check_in_gap(copy, during)
 
 
+async def rehearsal(original, _, *, is_hot=False, has_restart=False, is_quiet=False):
+    """A copy has a forced recovery before it has archived anything, while its original goes on writing.
+
+    With `is_hot`, the original runs while it is copied. The copy then inherits no manifest, or with `has_restart` one
+    with a later write. With `is_quiet`, the original writes nothing from the fork until after the recovery.
+    """
+    before = await first_moment(original)
+    await asyncio.sleep(3)
+    if not is_hot:
+        await original.stop()
+    copy = ClusterCopy(original.world, "copy", original)
+    try:
+        await original.start()
+        times = [(await moment(original))[0]]
+        if has_restart:
+            await original.stop()
+            await original.start()
+        await original.call("CreateTable", **table_request("other"))  # the copy inherits no later manifest
+        await asyncio.sleep(3)
+        times.append((await moment(original))[0])
+        with patch(f"{ARCHIVER}.changes.read_partition", partial(read_only_in, original)):
+            await copy.start()
+            await copy.expect(lambda: copy.root.fork, "fork")
+            if not is_quiet:
+                times.append((await moment(original))[0])
+            disaster = TwoZonesLost(copy.cluster, LAGGING)
+            await disaster.fall_behind(TABLE)
+            await disaster.strike_and_recover()
+        if is_quiet:
+            times.append((await moment(original))[0])
+        await disaster.replace_nodes()
+        await copy.write()
+        await copy.note_moment()
+        for time in times:
+            request = {"SourceTableName": TABLE, "TargetTableName": "never", "RestoreDateTime": time}
+            restore = await copy.call("RestoreTableToPointInTime", ["InvalidRestoreTimeException"], **request)
+            assert "InvalidRestoreTime" in str(restore), "a copy offers its original's writes"
+        if not is_hot:
+            request = {"SourceTableName": TABLE, "RestoreDateTime": before[0]}
+            assert await copy.restored("RestoreTableToPointInTime", **request) == before[1]
+    finally:
+        await copy.cluster.close()
+
+
+async def read_only_in(copy, calls, partition, request):
+    if calls.topology.records.get(ROOTS.name) != copy.topology.records.get(ROOTS.name):
+        raise unavailable("The partition does not answer")
+    return await read_partition(calls, partition, request)
+
+
 STORIES = {
     "one outage": partial(with_small_backlog, one_outage),
     "exports": partial(with_small_backlog, exports),
@@ -351,6 +401,18 @@ MUTANTS.add(
     "InvalidRestoreTime|" + NOT_EXACT,
     replaced(f"{ARCHIVER}.lost_history", "_may_inherit", lambda *_: False),
 )
+MUTANTS.add(
+    "the copy of a running cluster keeps all that it inherited",
+    partial(run, partial(rehearsal, is_hot=True, has_restart=True)),
+    "a copy offers its original's writes",
+    replaced(f"{ARCHIVER}.lost_history", "is_within_survivors", lambda *_: True),
+)
+MUTANTS.add(
+    "a parent counts as ended at once",
+    partial(run, partial(rehearsal, is_quiet=True)),
+    "a copy offers its original's writes",
+    replaced(f"{ARCHIVER}.lost_history", "PARENT_SILENT_S", 0.0),
+)
 
 
 @pytest.mark.extended
@@ -358,6 +420,12 @@ MUTANTS.add(
 @pytest.mark.parametrize("name", STORIES)
 def test_an_outage_costs_only_its_gap(name):
     STORIES[name]()
+
+
+@pytest.mark.rotating
+@pytest.mark.parametrize("options", ["", "is_hot", "is_hot has_restart", "is_quiet"])
+def test_a_recovery_in_a_copy_keeps_no_later_time_of_its_original(options):
+    run(partial(rehearsal, **dict.fromkeys(options.split(), True)))
 
 
 class TestMutants(MutantTests):

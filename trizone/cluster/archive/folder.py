@@ -69,11 +69,17 @@ async def names_in(store: ObjectStore, prefix: str, form: re.Pattern[str]) -> li
 
 async def parents_of(store: ObjectStore, root: str) -> tuple[str, ...]:
     """The histories that this one has forked from, nearest first. Raises ObjectStoreError."""
+    fork = await fork_of(store, root)
+    return fork.parents if fork else ()
+
+
+async def fork_of(store: ObjectStore, root: str) -> Fork | None:
+    """Return where this history comes from, if its folder has an intact record of that. Raises ObjectStoreError."""
     key = root_prefix(root) + FORK
     try:
-        return decode_document(key, await store.get(key), Fork).parents
+        return decode_document(key, await store.get(key), Fork)
     except NoSuchKeyError, ArchiveDamagedError:
-        return ()
+        return None
 
 
 def decode_manifest(key: str, name: str, data: bytes) -> TableManifest:

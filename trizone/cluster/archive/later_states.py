@@ -106,6 +106,12 @@ async def archived_states(
     return [state async for state in in_order([partial(state_of, table) for table in tables if table.recovery_days])]
 
 
+def is_within_survivors(manifest: TableManifest, losses: Iterable[PartitionLoss]) -> bool:
+    """Return whether a fork's inherited changes end within the logs of a recovery's survivors."""
+    within = {loss.partition for loss in losses if not _is_beyond(manifest, loss)}
+    return all(partition in within for partition, cursor in manifest.cursors.items() if cursor.inherited)
+
+
 def _is_beyond(manifest: TableManifest, loss: PartitionLoss) -> bool:
     """Return whether the last archived change lies after the survivor's log. Children continue a parent's positions."""
     cursor = manifest.cursors.get(loss.partition)
