@@ -19,6 +19,7 @@ import json
 import locale
 import logging
 import os
+import pkgutil
 import site
 import socket
 import sys
@@ -231,12 +232,12 @@ class _Relocating:
 
 def _relocate_imports(relocated: Callable[[str], str]) -> None:
     """Let an entry of `sys.path` stand for the folder that `relocated` gives."""
-    folder_hook = sys.path_hooks[-1]
 
     def finder(path: str) -> Any:
-        if relocated(path) == path:
+        found = None if relocated(path) == path else pkgutil.get_importer(relocated(path))
+        if found is None:
             raise ImportError(path)
-        return folder_hook(relocated(path))
+        return found
 
     sys.path_hooks.insert(0, finder)
 
