@@ -145,7 +145,7 @@ class DiscardStreams(AdminCommand[list[str]], frozen=True, omit_defaults=True):
             return await self._of_deleted(admin, topology, remains)
         if not topology.enabled(Feature.DISCARDED_STREAMS):
             raise validation("Older storage nodes would keep the stream's records: finish the upgrade first.")
-        return await self._of_live(admin)
+        return await self._of_live(admin, has_remains=bool(remains))
 
     async def _of_deleted(self, admin: AdminConnection, topology: Topology, remains: list[Table]) -> list[str]:
         """Drop these tables from the catalog, which processes of every feature level understand."""
@@ -161,7 +161,7 @@ class DiscardStreams(AdminCommand[list[str]], frozen=True, omit_defaults=True):
             raise_for_error(await admin.call("Admin/DiscardStreams", request, admin_pb2.TableReply, advice))
         return [each.label for table in remains for each in table.stored_streams]
 
-    async def _of_live(self, admin: AdminConnection) -> list[str]:
+    async def _of_live(self, admin: AdminConnection, *, has_remains: bool) -> list[str]:
         labels: list[str] = []
 
         def without_streams(old: Table) -> Table:
@@ -172,7 +172,8 @@ class DiscardStreams(AdminCommand[list[str]], frozen=True, omit_defaults=True):
             labels[:] = [each.label for each in old.stored_streams if each.disabled]
             if not labels:
                 lacks = "disabled stream. Disable its stream first, or add --enabled" if old.stream else "stream"
-                raise validation(f"Table {self.table} has no {lacks}.")
+                hint = " For a deleted table of this name, add --deleted." if has_remains else ""
+                raise validation(f"Table {self.table} has no {lacks}.{hint}")
             return old.without_streams(labels, UNDELIVERED_DISCARDED)
 
         await _change_table(admin, self.table, without_streams)
