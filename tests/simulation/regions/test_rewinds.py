@@ -135,10 +135,10 @@ def test_a_short_time_in_the_past_forgets_nothing(east):
     assert not is_executed(east, MINUTE_MS, 11)
 
 
-def test_a_region_has_not_settled_a_change_that_waits_behind_a_future_one(east):
+def test_a_region_has_not_settled_a_change_that_waits_behind_more_future_ones_than_are_scanned(east):
     number = number_of(TABLE, WEST)
     filled = append(east, regional_reads.next_fill(east.store, number, b""))
-    assert is_executed(east, YEAR_MS, 9)
+    assert all(is_executed(east, YEAR_MS, 1000 + count) for count in range(regional_reads.LOOK_ROWS))
     rewind(east)
     east.put(item("b", 1))
     east.apply()
@@ -192,7 +192,7 @@ MUTANTS.add(
 )
 MUTANTS.add(
     "settling ignores rewinds",
-    test_a_region_has_not_settled_a_change_that_waits_behind_a_future_one,
+    test_a_region_has_not_settled_a_change_that_waits_behind_more_future_ones_than_are_scanned,
     "0 < settled <",
     replaced(f"{_STATE}.changes.regional_reads", "load_history", lambda _: ClockHistory()),
 )

@@ -17,11 +17,12 @@ from trizone.toolkit.client.findings import RULES, findings_of
 from trizone.toolkit.client.request_status import FailingRequests
 from trizone.toolkit.client.room_status import CrowdedNode
 from trizone.toolkit.client.sickness_status import ImpairedNode
-from trizone.toolkit.client.status_model import ArchiveStatus, EncryptionStatus, NodeProblem, PastEvent
+from trizone.toolkit.client.status_model import ArchiveStatus, EncryptionStatus, NodeProblem, PastEvent, TableStatus
 
 HEALTHY = SurveyAnswers().status()
 ROLLED_BACK = replace(HEALTHY, archive=ArchiveStatus("", 0, 0, 0, ("It was rolled back",)))
 EVENT = PastEvent("rollback/x", "rollback", "It was rolled back", is_acknowledged=False)
+SAVED = "orders.removed-20270102-143000-overwritten"
 EXAMPLES = {
     findings.of_tables: SurveyAnswers().without("a1").status(),
     findings.of_requests: replace(HEALTHY, failing_requests=(FailingRequests("r", "orders", 9, 20, 30, {"a1": 9}),)),
@@ -36,6 +37,7 @@ EXAMPLES = {
     findings.of_keys: replace(HEALTHY, encryption=EncryptionStatus((), (), {}, "The key service does not answer")),
     findings.of_policies: replace(HEALTHY, unmatched_denies=("A Deny never matches.",)),
     findings.of_choices: replace(HEALTHY, upgrade_held=True),
+    findings.of_saved_items: replace(HEALTHY, tables=(TableStatus(SAVED, "ACTIVE", {"id": "S"}, 1, 9, ()),)),
     findings.of_faults: replace(HEALTHY, faults=(InjectedFault(1, "throttle", "orders", 20),)),
 }
 
