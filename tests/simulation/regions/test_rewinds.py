@@ -142,6 +142,7 @@ def test_a_region_has_not_settled_a_change_that_waits_behind_more_future_ones_th
     rewind(east)
     east.put(item("b", 1))
     east.apply()
+    assert is_executed(east, MINUTE_MS, 9)
     settled = regional_reads.state_of(east.store, east.partition.readers, (), number, filled).settled
     assert 0 < settled < header_of(east.store.get(key("b", 1))).stamp
 
