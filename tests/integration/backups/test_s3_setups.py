@@ -59,11 +59,11 @@ class S3(BaseHTTPRequestHandler):
                 return 400, b"<Error><Code>InvalidRequest</Code><Message>%b</Message></Error>" % problem
             objects[key] = body
             return 200, b""
-        if not key and name in BAD_PAGES and dict(parse_qsl(url.query)).get("prefix") == "orders":
+        if not key and name in BAD_PAGES and "continuation-token" in url.query:
             return 200, BAD_PAGES[name]
         if not key and name in ("no-delimiter", *BAD_PAGES):
             query = dict(parse_qsl(url.query))
-            if query.get("prefix", "/")[-1] != "/" and not self.is_signed():
+            if not self.is_signed():
                 return 403, b""
             return 200, single_entry_page(objects, query.get("prefix", ""), query.get("continuation-token", ""))
         if not key:
@@ -164,7 +164,7 @@ def test_a_key_with_an_empty_segment_fails_only_the_imports_that_match_it(client
 
 
 @pytest.mark.parametrize("bucket", BAD_PAGES)
-async def test_an_incomplete_listing_by_the_full_prefix_is_an_error(settings, bucket):
+async def test_a_listing_that_breaks_off_after_its_first_page_is_an_error(settings, bucket):
     BUCKETS[bucket] = {"logs//today.txt": b"1", "orders.json": b"2"}
     store = ConfiguredStorage(Settings(cluster_id="c", **settings)).bucket(bucket)
     with pytest.raises(StoreUnavailableError, match="listing is incomplete"):
