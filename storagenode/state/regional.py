@@ -208,12 +208,13 @@ class Regional:
                 continue
             version = Version(row.stamp, row.region)
             local = self.local_version(row.key, table)
-            if local is None and _may_be_deleted(write, row, self._items.clock.floor):
-                outcome.below_floor.append(row.key)
-                continue
             removes = row.deleted and version == local and self._items.current(row.key)[0].stored is not None
             if local is not None and version <= local and not removes:
                 outcome.lost += version != local  # an equal version is a duplicate, not a conflict
+                continue
+            # An older tombstone proves nothing, since that of an expiry or a removal can come after a later one's end.
+            if _may_be_deleted(write, row, self._items.clock.floor) and self._items.current(row.key)[0].stored is None:
+                outcome.below_floor.append(row.key)
                 continue
             if row.region in write.restored and local is not None and not removes and row.saved != local.stamp:
                 old, _ = self._items.current(row.key)

@@ -21,6 +21,8 @@ under test, or of the faults, makes another run of the same seed."""
 
 REGIONS_FAILED: Final = (6, 37)
 """The same for `make sim ARGS="--scenario regions"`."""
+HEALING_FAILED: Final = (152,)
+"""The same for the scenario `healing`."""
 
 STRONG_FAILED: Final = (75, 188, 213, 910130, 920062)
 """The same for `--scenario strong`."""

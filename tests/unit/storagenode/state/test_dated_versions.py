@@ -85,6 +85,15 @@ def test_the_tombstones_of_a_removed_regions_expired_items_are_no_orphans():
     assert {each.key for each in found} == {KEY, key("b", 1)}
 
 
+def test_an_old_tombstone_does_not_let_a_comparison_revive_a_later_deleted_version(east):
+    first, second, deleted = (make_stamp(NOW_MS, count) for count in (1, 2, 3))
+    append(east, east.partition.items.clock.raise_floor(deleted))
+    take(east, [row(KEY, None, first, WEST)])
+    write = storage_pb2.RegionalWrite(rows=[row(KEY, dump(SESSION), second, WEST)], read_ms=NOW_MS, checks_floor=True)
+    reply = east.decide(storage_pb2.Request(regional_write=write)).reply
+    assert (reply.won, list(reply.below_floor)) == (0, [KEY])
+
+
 def lock(leader):
     leader.decide(prepare(put(item("a", 1)), operation_id=900, attempt="one"))
     leader.apply()
