@@ -54,7 +54,9 @@ def tombstones_go_by_the_clock() -> Iterator[None]:
     def make(_: Any) -> Any:
         async def round_(self: Horizon, table: Any) -> None:
             stamp = int((self._clock.wall() - self._retention_s) * 1000) << 16
-            await self._drop_tombstones(table, stamp, (await self._settled_here(table, 0)).positions, orphans=True)
+            points = (await self._settled_here(table, 0)).points
+            positions = {partition: point.position for partition, point in points.items()}
+            await self._drop_tombstones(table, stamp, positions, orphans=True)
 
         return round_
 
