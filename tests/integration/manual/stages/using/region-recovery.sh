@@ -31,6 +31,9 @@ trizone fault add cut-region --port 8001
 put 8001 USER#4
 trizone sql --port 8000 -e "DELETE FROM orders WHERE PK = 'USER#2' AND SK = 'PROFILE'"
 until east 'print(client.describe_table(TableName="orders"))' | grep -q 'no tombstones'; do :; done
+# The tombstone goes a second later, and nothing shows that. Clearing the fault could be quicker than a restart.
+trizone stop --port 8001
+region eu-west-1
 trizone fault clear --port 8001
 soon_shown "$sent_and_error|[0-9.]+ min"
 shown
