@@ -32,7 +32,7 @@ EXPENSIVE_STANDARD_TESTS = {
 BUDGETS = {
     "standard": Budget(total_s=400, test_s=8, exceptions=EXPENSIVE_STANDARD_TESTS),
     # It also has each mutant's short run, the last release's tests, and one case of each cheap function.
-    # The guarantees and some 45 mutants of returning regions and kept history have added about 80 s.
+    # It takes 965 s on an idle machine and 1,028 s beside other work, so 1,000 left no room for noise.
     "extended": Budget(total_s=1150, test_s=45, exceptions={"tests/integration/console/test_pages.py": 75}),
 }
 
