@@ -53,6 +53,32 @@ async def test_node_first_takes_what_has_exactly_the_modules_name(tmp_path, file
         assert await run.result() == files[0]
 
 
+OLD_SESSION = """
+from types import SimpleNamespace
+
+class Session:
+    def get_service_model(self, name):
+        return SimpleNamespace(service_id={"dynamodb": "DynamoDB", "dynamodbstreams": "DynamoDB Streams"}[name])
+
+    def create_client(self, service_name, region_name=None, endpoint_url=None):
+        return endpoint_url
+"""
+
+
+async def test_a_botocore_that_ignores_the_endpoint_variables_is_given_them(tmp_path):
+    source = """
+from botocore.session import Session
+create = Session().create_client
+handler = lambda *_: [
+    create("dynamodb", endpoint_url=None), create(service_name="dynamodbstreams"), create("dynamodb", None, "own")
+]
+"""
+    files = {"app.py": source, "botocore/__init__.py": "__version__ = '1.30.1'", "botocore/session.py": OLD_SESSION}
+    variables = {"AWS_ENDPOINT_URL": "http://127.0.0.1:1", "AWS_ENDPOINT_URL_DYNAMODB_STREAMS": "http://127.0.0.1:2"}
+    async with handler_in(tmp_path, files, variables=variables) as run:
+        assert await run.result() == ["http://127.0.0.1:1", "http://127.0.0.1:2", "own"]
+
+
 async def test_python_follows_pth_files_and_paths_of_var_task(tmp_path):
     write_files(tmp_path / "layer", {"python/kit.pth": "deep", "python/deep/d.py": ""})
     source = "import sys\nsys.path.append('/var/task/two')\nimport a, b, c, d\nhandler = lambda *_: 1"

@@ -283,8 +283,44 @@ def _is_for_other_python(folder: str) -> bool:
     return bool(found) and not any(each.endswith(importlib.machinery.EXTENSION_SUFFIXES[0]) for each in found)
 
 
+class _OldSdkFinder:
+    """Makes a botocore before 1.31 follow the endpoint variables once it is imported. It would call AWS otherwise."""
+
+    def find_spec(self, name: str, path: Any, _target: Any = None) -> Any:
+        if name != "botocore.session":
+            return None
+        major, minor = sys.modules["botocore"].__version__.split(".")[:2]
+        if (int(major), int(minor)) >= (1, 31):
+            return None
+        spec: Any = importlib.machinery.PathFinder.find_spec(name, path)
+        execute = spec.loader.exec_module
+
+        def execute_and_redirect(module: Any) -> None:
+            execute(module)
+            if module.__name__ == name:  # the modules of a zip file share their loader
+                module.Session.create_client = _with_endpoint(module.Session.create_client)
+
+        spec.loader.exec_module = execute_and_redirect
+        return spec
+
+
+def _with_endpoint(create_client: Callable[..., Any]) -> Callable[..., Any]:
+    """Wrap `Session.create_client`, so that a client without an endpoint gets the one that the environment names."""
+
+    @functools.wraps(create_client)
+    def create(session: Any, *arguments: Any, **options: Any) -> Any:
+        call = importlib.import_module("inspect").signature(create_client).bind(session, *arguments, **options)
+        if not call.arguments.get("endpoint_url"):
+            service = session.get_service_model(call.arguments["service_name"]).service_id
+            own = os.environ.get("AWS_ENDPOINT_URL_" + service.upper().replace(" ", "_").replace("-", "_"))
+            call.arguments["endpoint_url"] = own or os.environ.get("AWS_ENDPOINT_URL")
+        return create_client(*call.args, **call.kwargs)
+
+    return create
+
+
 def _hide_system_packages() -> None:
-    """Remove the machine's and the user's packages from the path. A boto3 before 1.28 there would call AWS.
+    """Remove the machine's and the user's packages from the path, so that they do not come before the project's.
 
     Python's option -S would also remove a virtual environment's packages, `sitecustomize` and `exit`.
     """
@@ -330,6 +366,7 @@ def main() -> None:
     here = os.path.dirname(os.path.realpath(__file__))
     os.environ.setdefault("AWS_EXECUTION_ENV", f"AWS_Lambda_python3.{sys.version_info.minor}")
     _ensure_locale()
+    sys.meta_path.insert(0, _OldSdkFinder())
     if "hidesSystemPackages" in settings:
         _hide_system_packages()
     # Layers that were compiled for another Python come last, so that installed copies of their packages win.
