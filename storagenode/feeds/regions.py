@@ -180,6 +180,8 @@ class Regions:
             if has_all and not roll_call.has_passed(request.number) and led.term_at <= partition.applied.position:
                 led.term_at = hosted.propose(encode_term(request.roll_call.term))
             self._stale_items.record_roll_call(hosted, table, request.number, has_failed=not has_all)
+            if not request.roll_call.lacks_settings:
+                self._stale_items.record_current_settings()
         reply.went_back = self._stale_items.has_failed(hosted, request.number)
         if roll_call.has_passed(request.number):
             reply.term = roll_call.term

@@ -43,17 +43,20 @@ class StaleItemGuard:
         self._topology = parts.topology
         self._start = start
         self._clock = parts.clock
-        # In boot time. A roll call brings it forward, since it follows an exchange of all tables' settings.
-        self._expires_from = parts.clock.boottime() + parts.settings.region_retention
-        self._catch_up_s = CATCH_UP_S if parts.identity.incarnation > 1 else 0.0
+        self._expires_from = parts.clock.boottime() + parts.settings.region_retention  # in boot time
+        # A test server's `advance_clock` must expire items at once.
+        self._catch_up_s = CATCH_UP_S if parts.identity.incarnation > 1 and not parts.settings.ephemeral else 0.0
         # The origin numbers of the regions whose last roll call has failed, also in an earlier epoch.
         self._failed: WeakKeyDictionary[HostedReplica, set[int]] = WeakKeyDictionary()
 
     def record_roll_call(self, hosted: HostedReplica, table: Table, number: int, *, has_failed: bool) -> None:
         """Record the result of a leader's roll call with the region that has this origin number."""
-        self._expires_from = min(self._expires_from, self._clock.boottime() + self._catch_up_s)
         others = {entry.number for entry in table.replicas} - {number}
         self._failed[hosted] = self._failed.get(hosted, set()) & others | ({number} if has_failed else set())
+
+    def record_current_settings(self) -> None:
+        """Record that the catalog has taken over another region's settings, so that expiry may resume."""
+        self._expires_from = min(self._expires_from, self._clock.boottime() + self._catch_up_s)
 
     def has_failed(self, hosted: HostedReplica, number: int) -> bool:
         """Return whether the replica's last roll call with the region that has this origin number has failed."""

@@ -35,6 +35,7 @@ class RegionAttester:
     """Runs and serves roll calls. Its methods raise ApiError and PeerError, unless they serve another region.
 
     `level_of(region)` returns that region's required feature level, or None until it has answered.
+    `lacks_settings_of(region)` says whether that region has newer settings, which the catalog here could not take.
     """
 
     def __init__(
@@ -44,7 +45,9 @@ class RegionAttester:
         peers: PeerRegions,
         random: RandomSource,
         level_of: Callable[[str], int | None],
+        lacks_settings_of: Callable[[str], bool],
     ) -> None:
+        self._lacks_settings_of = lacks_settings_of
         self._region = region
         self._requests = requests
         self._peers = peers
@@ -90,7 +93,10 @@ class RegionAttester:
         """Have the leader of `epoch` check its history. Its reply has either `went_back` or a `term`."""
         testimonies = await self.testimonies(table, entry, partition.keys)
         roll_call = storage_pb2.RegionRollCall(
-            epoch=epoch, term=self._random.below((1 << 64) - 1) + 1, testimonies=testimonies
+            epoch=epoch,
+            term=self._random.below((1 << 64) - 1) + 1,
+            testimonies=testimonies,
+            lacks_settings=self._lacks_settings_of(entry.region),
         )
         read = storage_pb2.ReadRegion(number=entry.number, roll_call=roll_call)
         for attempt in range(TERM_POLLS_MAX):

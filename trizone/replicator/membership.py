@@ -101,6 +101,8 @@ class RegionMembership:
         self._finish_fill = finish_fill
         self.remote_tables: dict[str, Mapping[str, Table]] = {}
         """The tables of each region whose last exchange succeeded, by name."""
+        self.unmerged: set[str] = set()
+        """The regions whose last definitions could not be written to the catalog, as while auto-admin is down."""
         self._heard_from: set[str] = set()
         # The timers of `_has_waited`: when each started, by table name, region and the entry's `since`.
         self._waiting_since: dict[tuple[str, str, int], float] = {}
@@ -249,7 +251,9 @@ class RegionMembership:
         remote_tables = self._cache.receive_reply(region, advertised, reply)
         try:
             await self._merge_tables(region, remote_tables or {})
+            self.unmerged.discard(region)
         except ApiError as error:
+            self.unmerged.add(region)
             _log.info("what region %s told cannot be taken over: %s", region, error.message)
         if reply.known:  # roll calls begin now, and after them expiry, under the settings that were just taken over
             self._heard_from.add(region)

@@ -1,7 +1,7 @@
 """Decides in a refill whether an item that only the other region has was deleted here. Pure.
 
-The question arises only if this region has no tombstone for the item, and has deleted tombstones with a stamp as high
-as the item's. Any other missing item is simply copied.
+The question arises only if this region has no tombstone that beats the item, and has deleted tombstones with a stamp as
+high as the item's. Any other missing item is simply copied.
 """
 
 from __future__ import annotations

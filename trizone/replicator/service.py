@@ -118,7 +118,9 @@ class Replicator:
         self._comparisons: dict[tuple[int, str], _LastComparison] = {}  # by table id and region
         context = JournalContext(settings, self.catalog, self.requests, clock, random)
         self.journals = JournalHost(context, transport, self.peers)
-        self.attester = RegionAttester(self.region, self.requests, self.peers, random, self._level_of)
+        self.attester = RegionAttester(
+            self.region, self.requests, self.peers, random, self._level_of, self._lacks_settings_of
+        )
         self.membership = RegionMembership(
             self.region,
             self.catalog,
@@ -233,6 +235,9 @@ class Replicator:
 
     def _level_of(self, region: str) -> int | None:
         return self.membership.level_of(region)
+
+    def _lacks_settings_of(self, region: str) -> bool:
+        return region in self.membership.unmerged
 
     def _links_of(self, table: Table, replica: RegionReplica) -> list[Link]:
         """Return the table's links to a replica. Its number excludes the region's earlier ones."""

@@ -9,13 +9,14 @@ import pytest
 from tests.simulation.harness.linked_regions import EAST, SOUTH, TABLE, WEST
 from tests.simulation.healing.new_stamps import STAMPS_A_COMMIT, STAMPS_AN_EXPIRY
 from tests.simulation.healing.world import HEALS_S, becomes, story
-from tests.support.mutants.patches import edited
+from tests.support.mutants.patches import edited, replaced
 from tests.support.mutants.registry import Mutants
 from tests.support.mutants.suites import MutantTests
 from tests.support.waiting import until
 from trizone.dynamo.errors import unavailable
 from trizone.replicator.apply import RegionApplier
 from trizone.replicator.horizon import Horizon
+from trizone.replicator.service import Replicator
 from trizone.router.apis.dynamodb import update_time_to_live
 from trizone.storagenode.feeds.regions import Regions
 from trizone.storagenode.serving.writes import WriteHandler
@@ -92,13 +93,30 @@ async def test_a_region_that_catches_up_quickly_reports_no_expiry_of_a_renewed_i
     assert not expire.called
 
 
-@story(nodes=PATIENT)
-async def test_a_region_that_returns_learns_first_that_expiry_was_turned_off(table):
+async def turn_expiry_off_during_an_outage(table):
     await table.put(EAST, "kept", lives_s=5)
     await table.converges_to("kept")
     await table.stop(WEST)
     with patch.object(update_time_to_live, "CHANGE_SECONDS_MIN", 0):
         await table.call(EAST, "UpdateTimeToLive", TimeToLiveSpecification={"Enabled": False, "AttributeName": "ends"})
+
+
+@story(nodes=PATIENT)
+async def test_a_region_that_returns_without_its_auto_admin_expires_nothing_under_its_old_setting(table):
+    await turn_expiry_off_during_an_outage(table)
+    west = table.regions.clusters[WEST]
+    for member in west.members:
+        if member not in west.auto_admins:
+            member.start()
+    await asyncio.sleep(45)
+    assert any(hosted.partition.roll_call.term for hosted in table.leaders(WEST)), "no roll call has passed"
+    await table.mend()
+    await table.converges_to("kept")
+
+
+@story(nodes=PATIENT)
+async def test_a_region_that_returns_learns_first_that_expiry_was_turned_off(table):
+    await turn_expiry_off_during_an_outage(table)
     table.cut(WEST)
     await table.regions.start()
     await asyncio.sleep(15)
@@ -246,6 +264,12 @@ MUTANTS.add(
     test_a_region_that_returns_learns_first_that_expiry_was_turned_off,
     LOST,
     edited(StaleItemGuard, "may_expire", "self._expires_from", "0"),
+)
+MUTANTS.add(
+    "expire although the settings were not taken over",
+    test_a_region_that_returns_without_its_auto_admin_expires_nothing_under_its_old_setting,
+    LOST,
+    replaced(Replicator, "_lacks_settings_of", lambda *_: False),
 )
 MUTANTS.add(
     "age a tombstone by its stamp alone",

@@ -56,7 +56,9 @@ class World:
         self.sent: list[regions_pb2.ApplyRequest] = []
         self.slept: list[float] = []
         self.peers = cast(PeerRegions, _Way(self))
-        self.attester = RegionAttester(EAST, self, self.peers, random=None, level_of=lambda _region: 0)
+        self.attester = RegionAttester(
+            EAST, self, self.peers, None, level_of=lambda _region: 0, lacks_settings_of=lambda _region: False
+        )
         self.large_requests = {WEST: asyncio.Semaphore(1)}
         key = LinkKey(TABLE.id, 11, WEST, REPLICA.number, REPLICA.since)
         self.link = Link(key, self, self.sleep)
