@@ -15,8 +15,10 @@ import pytest
 from tests.simulation.harness.charged_stores import ChargedStores
 from tests.simulation.harness.replicas import follower, leader
 from tests.simulation.harness.snapshot_cluster import TABLE, run
+from tests.simulation.identity.world import operator_of
 from tests.support.waiting import until
 from trizone.api.http.messages import HttpRequest
+from trizone.cluster.clients.commands import DiscardStreams
 from trizone.cluster.wire.replication_pb2 import SnapshotReply
 from trizone.storagenode.core.log_errors import LogCorrupt
 from trizone.storagenode.metrics import StorageNodeMetrics
@@ -258,7 +260,7 @@ async def test_deleting_the_table_that_filled_the_disks_lets_writes_resume(made)
 
 @pytest.mark.rotating
 @simulated((TABLE, "large"))
-async def test_a_deleted_tables_stream_gives_way_when_the_disks_fill_up(made):
+async def test_a_deleted_tables_stream_stays_on_full_disks_until_it_is_discarded(made):
     stream = {"StreamEnabled": True, "StreamViewType": "KEYS_ONLY"}
     await call(made, "UpdateTable", TableName="large", StreamSpecification=stream)
     await load(made, "large", 90)
@@ -266,6 +268,8 @@ async def test_a_deleted_tables_stream_gives_way_when_the_disks_fill_up(made):
     await made.settle()
     assert [len(member.hosted_all()) for member in made.cluster.nodes] == [3] * 3  # with the ledger
     await fill(made.cluster.nodes, 0)
+    assert not await until(lambda: any(len(member.hosted_all()) < 3 for member in made.cluster.nodes), 10)
+    assert len(await DiscardStreams("large").run(operator_of(made.cluster))) == 1
     assert await until(lambda: all(len(member.hosted_all()) == 2 for member in made.cluster.nodes), 10)
     await resumed(made)
     assert await put(made) == {}
