@@ -249,14 +249,16 @@ class RegionMembership:
         if reply.known:
             self._catalog.region_levels[region] = reply.required_level
         remote_tables = self._cache.receive_reply(region, advertised, reply)
+        if remote_tables is None:
+            return None
         try:
-            await self._merge_tables(region, remote_tables or {})
+            await self._merge_tables(region, remote_tables)
             self.unmerged.discard(region)
         except ApiError as error:
             self.unmerged.add(region)
             _log.info("what region %s told cannot be taken over: %s", region, error.message)
-        if reply.known:  # roll calls begin now, and after them expiry, under the settings that were just taken over
-            self._heard_from.add(region)
+        # Roll calls begin now, and after them expiry, under the settings that were just taken over.
+        self._heard_from.add(region)
         return remote_tables
 
     def _advertised(self) -> AdvertisedTables:

@@ -13,6 +13,7 @@ from tests.support.mutants.patches import edited, replaced
 from tests.support.mutants.registry import Mutants
 from tests.support.mutants.suites import MutantTests
 from tests.support.waiting import until
+from trizone.cluster.wire import regions_pb2
 from trizone.dynamo.errors import unavailable
 from trizone.replicator.apply import RegionApplier
 from trizone.replicator.horizon import Horizon
@@ -110,6 +111,9 @@ async def test_a_region_that_returns_without_its_auto_admin_expires_nothing_unde
             member.start()
     await asyncio.sleep(45)
     assert any(hosted.partition.roll_call.term for hosted in table.leaders(WEST)), "no roll call has passed"
+    without_catalog = AsyncMock(return_value=regions_pb2.ExchangeReply())
+    with patch.object(table.replicator(EAST).membership, "_answer_exchange", without_catalog):
+        await asyncio.sleep(30)
     await table.mend()
     await table.converges_to("kept")
 
