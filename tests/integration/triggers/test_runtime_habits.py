@@ -79,6 +79,13 @@ handler = lambda *_: [
         assert await run.result() == ["http://127.0.0.1:1", "http://127.0.0.1:2", "own"]
 
 
+@pytest.mark.parametrize("package", ["", "__version__ = '1.30.1'"])
+async def test_a_stub_of_botocore_is_imported_as_on_lambda(tmp_path, package):
+    source = "from importlib.util import find_spec\nhandler = lambda *_: find_spec('botocore.session')"
+    async with handler_in(tmp_path, {"app.py": source, "botocore/__init__.py": package}) as run:
+        assert await run.result() is None
+
+
 async def test_python_follows_pth_files_and_paths_of_var_task(tmp_path):
     write_files(tmp_path / "layer", {"python/kit.pth": "deep", "python/deep/d.py": ""})
     source = "import sys\nsys.path.append('/var/task/two')\nimport a, b, c, d\nhandler = lambda *_: 1"

@@ -289,10 +289,12 @@ class _OldSdkFinder:
     def find_spec(self, name: str, path: Any, _target: Any = None) -> Any:
         if name != "botocore.session":
             return None
-        major, minor = sys.modules["botocore"].__version__.split(".")[:2]
-        if (int(major), int(minor)) >= (1, 31):
+        version = getattr(sys.modules["botocore"], "__version__", None)  # a test's stub may have none
+        if version is None or [int(part) for part in version.split(".")[:2]] >= [1, 31]:
             return None
         spec: Any = importlib.machinery.PathFinder.find_spec(name, path)
+        if spec is None:
+            return None
         execute = spec.loader.exec_module
 
         def execute_and_redirect(module: Any) -> None:
