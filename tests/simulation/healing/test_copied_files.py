@@ -90,6 +90,21 @@ async def test_the_wait_outlasts_restarts_splits_and_a_silent_auto_admin(table):
 
 
 @story()
+async def test_a_region_that_is_restored_with_a_zone_down_waits_and_is_refilled(table):
+    await go_back(table, as_files=True)
+    west = table.regions.clusters[WEST]
+    table.cut(WEST)
+    for member in west.members:
+        if member is not west.nodes[0]:
+            member.start()
+    await asyncio.sleep(15)
+    assert await refuses(table), STALE
+    table.regions.network.mend()
+    await table.call(WEST, "UpdateItem", **adding(1))
+    assert await credit(table, WEST) == 1011
+
+
+@story()
 async def test_an_operator_ends_the_wait_for_good_and_the_refill_saves_what_loses(table):
     await go_back(table, as_files=True)
     await start_alone(table)
