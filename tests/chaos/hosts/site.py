@@ -17,7 +17,7 @@ from tests.support.sources import ROOT
 BALANCER, ENDPOINT = "db", "https://db.example.com"
 DELAY_MS = 1
 _NOT_INSTALLED = shutil.ignore_patterns(".*", "__pycache__", "*.so", "*.egg-info")
-_NOT_SOURCES = {"build", "data", "docs", "examples", "tests"}
+_NOT_SOURCES = {"build", "data", "examples", "tests"}
 _COPY_INSTALLED = """
 mkdir -p /opt/trizone; cp -a /mnt/installed /opt/new
 mv /opt/trizone /opt/old; mv /opt/new /opt/trizone; rm -r /opt/old
